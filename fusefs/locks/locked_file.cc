@@ -299,20 +299,16 @@ Result<std::optional<LockedFile::Verdict>> LockedFile::Grant(const LockRequest& 
   const MutexLock lock(mutex_);
   if (!published) {
     // The record may have the downgrade already, and it must cover what is held here.
-    for (const FileLock& part : downgraded) {
-      if (Release(InSession(part, {}))) AddLock(held_, InSession(part, {}));
-    }
-    uses_.try_emplace(request.lock.owner, Use{request.handle});
-    if (!HoldsAny(held_, request.lock.owner)) uses_.erase(request.lock.owner);
+    for (const FileLock& part : downgraded) Downgrade(InSession(part, {}));
     return Fail(published.error());
   }
   if (ctx_.session.id() != view.session) {
     ++edits_;
     return kLost;
   }
+  NoteGrant(request);
   AddLock(held_, request.lock);
   std::erase(waiting_, request.lock);
-  NoteGrant(request);
   fenced_ = view.session != SessionId{};
   was_exclusive_ = was_exclusive_ || request.lock.mode == LockMode::kExclusive;
   NoteChange();
@@ -394,6 +390,7 @@ void LockedFile::NoteChange() {
 
 bool LockedFile::Release(const FileLock& range) {
   if (!RemoveLock(held_, range)) return false;
+  RemoveLock(confirmed_, range);
   if (!HoldsAny(held_, range.owner)) uses_.erase(range.owner);
   ++edits_;
   ++releases_;
@@ -411,32 +408,43 @@ bool LockedFile::Unlock(const FileLock& range) {
   return true;
 }
 
-void LockedFile::NoteGrant(const LockRequest& request) {
-  Use& use = uses_[request.lock.owner];
-  use = {.handle = request.handle, .last_grant = ++grants_, .previous_grant = use.last_grant};
-}
-
-LockedFile::UndoPoint LockedFile::UndoPointFor(const FileLock& range) const {
-  std::vector<FileLock> parts;
-  const MutexLock lock(mutex_);
-  for (FileLock part : held_) {
-    part.first = std::max(part.first, range.first);
-    part.last = std::min(part.last, range.last);
-    if (part.owner == range.owner && part.first <= part.last) parts.push_back(part);
-  }
-  return {std::move(parts), grants_};
-}
-
-void LockedFile::Undo(const LockRequest& granted, const UndoPoint& before) {
-  const MutexLock lock(mutex_);
-  const auto use = uses_.find(granted.lock.owner);
-  if (use != uses_.end() && use->second.previous_grant > before.grants) return;
-  if (!Release(granted.lock)) return;
-  for (FileLock part : before.held) {
-    if (granted.lock.mode == LockMode::kShared) part.mode = LockMode::kShared;
+void LockedFile::Downgrade(FileLock range) {
+  range.mode = LockMode::kShared;
+  for (const FileLock& part : DowngradedParts(held_, range)) {
     AddLock(held_, part);
-    uses_.try_emplace(part.owner, Use{granted.handle});
+    ++edits_;
+    ++releases_;
+    NoteChange();
   }
+}
+
+// Before the lock is added to held_.
+void LockedFile::NoteGrant(const LockRequest& request) {
+  uses_[request.lock.owner] = {request.handle};
+  if (unconfirmed_.empty()) confirmed_ = held_;
+  unconfirmed_.push_back(request.lock);
+}
+
+void LockedFile::Confirm(const FileLock& granted) {
+  const MutexLock lock(mutex_);
+  unconfirmed_.erase(std::ranges::find(unconfirmed_, granted));
+  AddLock(confirmed_, granted);
+}
+
+// It only takes away, so the stored record still covers what is held.
+void LockedFile::Undo(const FileLock& granted) {
+  const MutexLock lock(mutex_);
+  unconfirmed_.erase(std::ranges::find(unconfirmed_, granted));
+  std::vector<FileLock> released = {granted};
+  std::vector<FileLock> downgraded = {granted};
+  for (const std::vector<FileLock>* others : {&confirmed_, &unconfirmed_}) {
+    for (const FileLock& kept : *others) {
+      RemoveLock(released, kept);
+      if (kept.mode == LockMode::kExclusive) RemoveLock(downgraded, kept);
+    }
+  }
+  for (const FileLock& part : released) Release(part);
+  for (const FileLock& part : downgraded) Downgrade(part);
 }
 
 bool LockedFile::NoteClose(uint64_t handle, uint64_t process) {

@@ -65,11 +65,8 @@ class LockedFile {
   // F_GETLK. The lock of another mount has no pid.
   Result<std::optional<FileLock>> Test(FileLock wanted);
 
-  struct UndoPoint {
-    std::vector<FileLock> held;  // the parts of the owner's locks within the request's range
-    uint64_t grants = 0;
-  };
-  UndoPoint UndoPointFor(const FileLock& range) const;
+  // This or Undo follows each TryLock that granted its request.
+  void Confirm(const FileLock& granted);
 
   // These five act in memory and at once; Settle stores the result. The first is false if a split
   // would exceed kLocksPerFileMax.
@@ -79,9 +76,9 @@ class LockedFile {
   // The last descriptor of `handle` is closed; nothing: of every handle.
   bool NoteRelease(std::optional<uint64_t> handle);
   void Withdraw(uint64_t ticket);
-  // Takes a granted request back, unless another request of its owner was granted since `before`.
+  // Takes a granted request back, except what other requests of its owner have locked.
   // A downgrade is not reversed.
-  void Undo(const LockRequest& granted, const UndoPoint& before);
+  void Undo(const FileLock& granted);
 
   // Flushes the file if a lock was released, and brings the record up to date. After an error
   // settled() is false, unless the error is that of a flush which can never succeed.
@@ -130,9 +127,6 @@ class LockedFile {
   struct Use {
     uint64_t handle = 0;    // through which the owner has last locked
     int64_t closed_at = 0;  // the last close of one of its descriptors; 0: none
-    // grants_ at the owner's last two grants
-    uint64_t last_grant = 0;
-    uint64_t previous_grant = 0;
   };
   class Turn;
 
@@ -152,6 +146,7 @@ class LockedFile {
   Status Recover();
   void WithdrawUnclaimed();
   bool Release(const FileLock& range) REQUIRES(mutex_);
+  void Downgrade(FileLock range) REQUIRES(mutex_);
   void NoteChange() REQUIRES(mutex_);
   void NoteGrant(const LockRequest& request) REQUIRES(mutex_);
 
@@ -175,7 +170,9 @@ class LockedFile {
   bool lost_ GUARDED_BY(mutex_) = false;
   uint64_t losses_ GUARDED_BY(mutex_) = 0;
   std::optional<Error> last_loss_ GUARDED_BY(mutex_);  // of changes; nothing: of the locks
-  uint64_t grants_ GUARDED_BY(mutex_) = 0;
+  // The grants that may yet be undone, and, while there are any, what is held without them.
+  std::vector<FileLock> unconfirmed_ GUARDED_BY(mutex_);
+  std::vector<FileLock> confirmed_ GUARDED_BY(mutex_);
   bool abandoned_ GUARDED_BY(mutex_) = false;  // since the loss
   uint64_t changes_ GUARDED_BY(mutex_) = 0;
   uint64_t edits_ GUARDED_BY(mutex_) = 0;      // changes that did not go through the record

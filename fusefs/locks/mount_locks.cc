@@ -115,18 +115,21 @@ Result<LockOutcome> MountLocks::Lock(Ino ino, LockRequest request,
   const Pin file(*this, ino);
   if (request.wait)
     request.lock.ticket = file->TakeRestoredTicket(request.lock).value_or(++tickets_);
-  const LockedFile::UndoPoint before = file->UndoPointFor(request.lock);
   Result<LockOutcome> outcome = Acquire(*file, request, keep_waiting);
-  if (keeps_waiters_) return outcome;
-  file->Withdraw(request.lock.ticket);
-  if (!outcome) return outcome;
-  if (*outcome == LockOutcome::kDone) {
-    if (ctx_.scope == LockScope::kMount) return outcome;
-    const Status revalidated = ctx_.host.RevalidateFile(ino);
-    if (revalidated) return outcome;
+  const bool keeps_waiters = keeps_waiters_;
+  if (!keeps_waiters) file->Withdraw(request.lock.ticket);
+  if (outcome == LockOutcome::kDone) {
+    const bool revalidates = !keeps_waiters && ctx_.scope != LockScope::kMount;
+    const Status revalidated = revalidates ? ctx_.host.RevalidateFile(ino) : Status();
+    if (revalidated) {
+      file->Confirm(request.lock);
+      return outcome;
+    }
     // A caller that gets an error does not unlock.
-    file->Undo(request, before);
+    file->Undo(request.lock);
     outcome = Fail(revalidated.error());
+  } else if (keeps_waiters || !outcome) {
+    return outcome;
   }
   if (!file->settled()) (void)file->Settle();  // after an error the background repeats it
   return outcome;

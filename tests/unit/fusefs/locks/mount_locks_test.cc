@@ -104,6 +104,7 @@ class LockingMount : private LockHost {
   std::optional<Error> flush_error;
   bool has_dirty_pages = false;
   bool can_revalidate = true;
+  std::function<void()> at_next_revalidation;
   int revalidations = 0;
 
  private:
@@ -116,6 +117,7 @@ class LockingMount : private LockHost {
   }
   Status RevalidateFile(Ino /*file*/) override {
     ++revalidations;
+    if (at_next_revalidation) std::exchange(at_next_revalidation, nullptr)();
     return can_revalidate ? Status{} : Fail(ErrorCode::kDeadlineExceeded, "stale pages");
   }
   Status AbandonFile(Ino /*file*/, const Error& why) override { return AbandonAll(why); }
@@ -226,6 +228,32 @@ TEST_F(MountLocksTest, AFailedRequestLeavesTheLockThatAnotherThreadOfItsOwnerGot
     return true;
   }));
   EXPECT_EQ(b.Lock(Exclusive()), kBusy);
+}
+
+TEST_F(MountLocksTest, AFailedRequestReleasesWhatNoOtherThreadOfItsOwnerHolds) {
+  ASSERT_EQ(b.Lock(Exclusive()), kDone);
+  EXPECT_FALSE(a.Lock(Exclusive(1, 0, 29), [&] {
+    if (!a.can_revalidate) return true;
+    EXPECT_EQ(b.Unlock(Exclusive()), kDone);
+    EXPECT_EQ(a.Lock(Exclusive(1, 10, 39)), kDone);
+    EXPECT_EQ(a.Unlock(Exclusive(1, 10, 19)), kDone);
+    a.can_revalidate = false;
+    return true;
+  }));
+  EXPECT_EQ(b.Lock(Exclusive(1, 0, 19)), kDone);
+  EXPECT_EQ(b.Lock(Shared(1, 20, 20)), kBusy);
+  EXPECT_EQ(b.Lock(Shared(1, 39, 39)), kBusy);
+}
+
+TEST_F(MountLocksTest, TwoOverlappingRequestsThatFailLeaveNoLock) {
+  a.can_revalidate = false;
+  a.at_next_revalidation = [&] {
+    EXPECT_FALSE(a.Lock(Exclusive()));
+    EXPECT_EQ(b.Lock(Exclusive()), kBusy);
+    EXPECT_EQ(b.Lock(Shared()), kDone);
+  };
+  EXPECT_FALSE(a.Lock(Shared()));
+  EXPECT_EQ(b.Lock(Exclusive()), kDone);
 }
 
 TEST_F(MountLocksTest, AFailedFlushIsReportedEvenIfTheReleaseWaitsForDirtyPages) {
