@@ -12,12 +12,13 @@ constexpr size_t kContestsMax = 16'384;
 constexpr size_t kLosersOfKeyMax = 256;
 // One with a version from before its turn, one to a swap that was in flight, and one more.
 constexpr int kLossesInTurnMax = 3;
-constexpr int64_t kLoserKeptNanos = 5'000'000'000;
+constexpr int64_t kLoserKeptWaits = 5;
 
-// Clients back off, so the next pause can be longer than the last one.
-int64_t PatienceFor(int64_t pause_ns) {
+// Clients back off, so the next pause can be longer than the last one. Their reads can
+// also wait for the winner's commit.
+int64_t PatienceFor(int64_t pause_ns, int64_t swap_ns) {
   constexpr int64_t kPatienceNanosMin = 20'000'000;
-  return std::min(kPatienceNanosMin + 4 * pause_ns, SwapQueue::kWaitNanosMax);
+  return std::min(kPatienceNanosMin + 4 * pause_ns, SwapQueue::kWaitNanosMax) + 2 * swap_ns;
 }
 
 }  // namespace
@@ -38,11 +39,17 @@ std::optional<Swap> SwapOf(KeyspaceId keyspace, const state::Transaction& transa
               .is_probe = is_probe};
 }
 
-void SwapQueue::Enter(const Swap& swap) {
+// A swap that stops waiting can take the turn of another, so the limit must cover several turns.
+int64_t SwapQueue::Contest::WaitNanosMax() const {
+  constexpr int64_t kSwapsAwaited = 20;
+  return std::clamp(kSwapsAwaited * swap_ns, kWaitNanosMax, 10 * kWaitNanosMax);
+}
+
+void SwapQueue::Enter(Swap& swap) {
   const int64_t now_ns = clock_.MonotonicNanos();
-  const int64_t until_ns = now_ns + kWaitNanosMax;
   const MutexLock lock(mutex_);
   Contest& contest = contests_[swap.key_hash];
+  const int64_t until_ns = now_ns + contest.WaitNanosMax();
   ++contest.swaps;
   const auto loser = std::ranges::find(contest.losers, swap.client, &Loser::client);
   if (loser != contest.losers.end() && swap.version > loser->version) {
@@ -58,6 +65,7 @@ void SwapQueue::Enter(const Swap& swap) {
     contest.changed->WaitFor(mutex_, std::chrono::nanoseconds(wait_ns));
   }
   if (swap.is_exclusive) ++contest.exclusive;
+  swap.entered_at_ns = clock_.MonotonicNanos();
 }
 
 void SwapQueue::Share(Swap& swap) {
@@ -71,6 +79,8 @@ void SwapQueue::Leave(const Swap& swap, bool has_lost) {
   const MutexLock lock(mutex_);
   Contest& contest = contests_.at(swap.key_hash);
   if (swap.is_exclusive) --contest.exclusive;
+  const int64_t took_ns = std::min(clock_.MonotonicNanos() - swap.entered_at_ns, kWaitNanosMax);
+  contest.swap_ns += (took_ns - contest.swap_ns) / 4;
   if (has_lost) {
     NoteLoss(contest, swap);
   } else {
@@ -99,10 +109,15 @@ void SwapQueue::NoteLoss(Contest& contest, const Swap& swap) {
   const bool had_turn = loser->has_priority_until_ns > loser->lost_at_ns &&
                         DelayNanos(contest, {.client = swap.client}) == 0;
   if (loser->losses < kLossesForPriority || had_turn) ++loser->losses;
+  // While swaps are slow, further losses would use up the client's timeout.
+  const bool is_slow = contest.WaitNanosMax() > kWaitNanosMax;
+  if (is_slow && loser->losses > 1) loser->losses = std::max(loser->losses, kLossesForPriority);
   // It loses to writes that do not queue, such as plain puts, so waiting for it helps nobody.
   if (loser->losses == kLossesForPriority + kLossesInTurnMax) return contest.losers.clear();
-  const bool is_awaited = loser->losses >= kLossesForPriority && loser->pause_ns < kWaitNanosMax;
-  loser->has_priority_until_ns = is_awaited ? loser->lost_at_ns + PatienceFor(loser->pause_ns) : 0;
+  const bool is_awaited =
+      loser->losses >= kLossesForPriority && loser->pause_ns < contest.WaitNanosMax();
+  loser->has_priority_until_ns =
+      is_awaited ? loser->lost_at_ns + PatienceFor(loser->pause_ns, contest.swap_ns) : 0;
 }
 
 int64_t SwapQueue::DelayNanos(const Swap& swap) const {
@@ -122,10 +137,11 @@ int64_t SwapQueue::DelayNanos(const Contest& contest, const Swap& swap) const {
 }
 
 void SwapQueue::Sweep() {
-  const int64_t oldest_ns = clock_.MonotonicNanos() - kLoserKeptNanos;
+  const int64_t now_ns = clock_.MonotonicNanos();
   const MutexLock lock(mutex_);
   for (auto at = contests_.begin(); at != contests_.end();) {
     Contest& contest = at->second;
+    const int64_t oldest_ns = now_ns - kLoserKeptWaits * contest.WaitNanosMax();
     std::erase_if(contest.losers, [&](const Loser& each) { return each.lost_at_ns < oldest_ns; });
     at = contest.swaps == 0 && contest.losers.empty() ? contests_.erase(at) : std::next(at);
   }

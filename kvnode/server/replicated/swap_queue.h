@@ -33,6 +33,7 @@ struct Swap {
   uint64_t client = 0;        // requests without an id count as one client
   bool is_exclusive = false;  // it will lock keys in other slots
   bool is_probe = false;
+  int64_t entered_at_ns = 0;  // set by SwapQueue::Enter
 };
 std::optional<Swap> SwapOf(KeyspaceId keyspace, const state::Transaction& transaction);
 
@@ -40,12 +41,13 @@ std::optional<Swap> SwapOf(KeyspaceId keyspace, const state::Transaction& transa
 class SwapQueue {
  public:
   static constexpr int kLossesForPriority = 4;
+  // While the swaps of a key are slow, this limit grows with them, up to tenfold.
   static constexpr int64_t kWaitNanosMax = 1'000'000'000;
 
   explicit SwapQueue(const Clock& clock) : clock_(clock) {}
 
   // Waits for the swap's turn, but no longer than kWaitNanosMax. Leave must follow.
-  void Enter(const Swap& swap);
+  void Enter(Swap& swap);
   // An exclusive swap will take no locks after all, so the next one may enter.
   void Share(Swap& swap);
   // `has_lost`: the compare of the version failed.
@@ -69,6 +71,9 @@ class SwapQueue {
     size_t exclusive = 0;                   // running
     std::vector<Loser> losers;              // in the order of their first loss
     std::optional<fiber::CondVar> changed;  // once a swap has waited
+    int64_t swap_ns = 0;                    // moving average of the time from Enter to Leave
+
+    int64_t WaitNanosMax() const;
   };
 
   int64_t DelayNanos(const Contest& contest, const Swap& swap) const;

@@ -15,8 +15,9 @@ constexpr int64_t kPauseNanos = 1'000'000;
 class SwapQueueTest : public testing::Test {
  protected:
   void Try(uint64_t client, uint64_t version, bool loses) {
-    const Swap swap{kKey, version, client};
+    Swap swap{kKey, version, client};
     queue_.Enter(swap);
+    clock_.Advance(swap_ns_);
     queue_.Leave(swap, loses);
   }
   void Lose(uint64_t client, int times, int64_t pause_ns = kPauseNanos) {
@@ -30,6 +31,7 @@ class SwapQueueTest : public testing::Test {
   ManualClock clock_;
   SwapQueue queue_{clock_};
   uint64_t version_ = 0;
+  int64_t swap_ns_ = 0;
 };
 
 TEST_F(SwapQueueTest, OthersWaitForAClientThatKeepsLosingUntilItWins) {
@@ -53,6 +55,19 @@ TEST_F(SwapQueueTest, AClientThatGivesUpIsAwaitedBrieflyAndThenForgotten) {
   EXPECT_EQ(DelayOf(2), 0);
 }
 
+TEST_F(SwapQueueTest, SlowSwapsGiveATurnSoonerAndKeepItLonger) {
+  swap_ns_ = SwapQueue::kWaitNanosMax;
+  Lose(1, 1);
+  EXPECT_EQ(DelayOf(2), 0);
+  Lose(1, 1);
+  EXPECT_GT(DelayOf(2), swap_ns_ / 2);
+  Swap swap{kKey, ++version_, 1};
+  queue_.Enter(swap);
+  EXPECT_GT(DelayOf(2), 4 * swap_ns_);
+  queue_.Leave(swap, false);
+  EXPECT_EQ(DelayOf(2), 0);
+}
+
 TEST_F(SwapQueueTest, NobodyWaitsForAClientThatCannotWin) {
   for (int i = 0; i < 10; ++i) Try(1, 1, true);
   EXPECT_EQ(DelayOf(3), 0);
@@ -71,7 +86,7 @@ TEST_F(SwapQueueTest, AClientThatKeepsLosingInItsTurnGivesItUp) {
 
 TEST_F(SwapQueueTest, AClientThatProbesEarnsEachTurnAnew) {
   const auto lose = [&] {
-    const Swap probe{.key_hash = kKey, .version = ++version_, .client = 1, .is_probe = true};
+    Swap probe{.key_hash = kKey, .version = ++version_, .client = 1, .is_probe = true};
     queue_.Enter(probe);
     queue_.Leave(probe, true);
   };
@@ -90,7 +105,7 @@ TEST_F(SwapQueueTest, AClientThatProbesEarnsEachTurnAnew) {
 
 TEST_F(SwapQueueTest, CrossSlotSwapsRunOneAtATime) {
   Swap first{kKey, 1, 1, true};
-  const Swap second{kKey, 1, 2, true};
+  Swap second{kKey, 1, 2, true};
   queue_.Enter(first);
   queue_.Sweep();
   EXPECT_EQ(queue_.DelayNanos(second), SwapQueue::kWaitNanosMax);
