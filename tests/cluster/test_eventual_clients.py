@@ -119,6 +119,7 @@ class Healthy(ClientsTest):
         self.check_all(self.check_records, self.check_siblings, self.check_refusals,
                        self.check_cache)
         self.check_session_ahead_of_all_replicas()
+        self.check_session_that_advances_during_a_read()
         self.check_recreated_keyspace()
         self.check_scans_of_recreated_keyspaces()
 
@@ -182,6 +183,18 @@ class Healthy(ClientsTest):
         ahead = metaring.Session(session.token().replace(f'{stamp:x}', f'{stamp + 1:x}'))
         self.assertRaises(metaring.Unavailable, self.admin.keyspace('lww', session=ahead).get,
                           'ahead')
+
+    def check_session_that_advances_during_a_read(self):
+        session = metaring.Session()
+        keyspace = self.admin.keyspace('lww', session=session)
+        keyspace.put('overlapped', 'old')
+        check = session.check
+
+        def write_and_check(*arguments):
+            keyspace.put('overlapped', 'new')
+            return check(*arguments)
+        with unittest.mock.patch.object(session, 'check', write_and_check):
+            self.assertEqual(keyspace.get('overlapped', consistency='all'), b'old')
 
     def check_refusals(self, language):
         client = self.client(language)

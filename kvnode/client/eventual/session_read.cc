@@ -11,8 +11,9 @@ namespace metaring::client {
 namespace {
 
 // Other answers also look behind a session that has seen a tombstone which is purged now.
-bool IsLwwVersion(const std::optional<state::Record>& record) {
-  return record && record->version != 0 && (!record->versions || record->versions->dots.empty());
+bool IsLwwVersionBefore(const std::optional<state::Record>& record, uint64_t stamp) {
+  return record && record->version != 0 && record->version < stamp &&
+         (!record->versions || record->versions->dots.empty());
 }
 
 // Its steps follow each other, so its members need no lock.
@@ -35,7 +36,11 @@ class SessionRead final : public CallChain, public std::enable_shared_from_this<
   void ReadAt(Consistency level) {
     std::vector<Bytes> keys;
     keys.reserve(pending_.size());
-    for (const size_t i : pending_) keys.push_back(keys_[i]);
+    for (const size_t i : pending_) {
+      keys.push_back(keys_[i]);
+      if (level == Consistency::kAll)
+        seen_before_.push_back(session_->StampOf(KeyHash(keyspace_, keys_[i])));
+    }
     Add(read_(std::move(keys), level, [self = shared_from_this(), level](Result<Answers> answers) {
       if (answers) return self->Answered(level, *std::move(answers));
       self->Failed(std::move(answers).error());
@@ -53,7 +58,9 @@ class SessionRead final : public CallChain, public std::enable_shared_from_this<
       const ReadSession::Verdict verdict =
           answers_[i] ? session_->Check(hash, *answers_[i]) : session_->Check(hash, {});
       if (level == Consistency::kAll) {
-        if (verdict != ReadSession::Verdict::kBehind || !IsLwwVersion(answers_[i])) continue;
+        if (verdict != ReadSession::Verdict::kBehind ||
+            !IsLwwVersionBefore(answers_[i], seen_before_[n]))
+          continue;
         return done_(Fail(BehindSession({ErrorCode::kUnavailable, "all have an older one"})));
       }
       if (verdict != ReadSession::Verdict::kCurrent) pending_.push_back(i);
@@ -85,6 +92,8 @@ class SessionRead final : public CallChain, public std::enable_shared_from_this<
 
   Answers answers_;
   std::vector<size_t> pending_;  // indexes of the keys without an accepted answer
+  // Their stamps when they were read at `all`. Other threads can advance the session meanwhile.
+  std::vector<uint64_t> seen_before_;
   bool raised_ = false;
   // The session has dropped all pending keys, and a quorum, which has all its writes, has answered.
   bool quorum_suffices_ = false;

@@ -126,6 +126,20 @@ TEST(SessionRead, FailsIfAllReplicasHaveAnOlderVersion) {
       session, {{Consistency::kOne, 5}, {Consistency::kQuorum, 5}, {Consistency::kAll, 5}}));
 }
 
+TEST(SessionRead, AVersionThatAnotherThreadSeesDuringAReadDoesNotFailIt) {
+  const auto session = std::make_shared<ReadSession>();
+  const auto read = [&](const std::vector<Bytes>& /*keys*/, Consistency /*level*/,
+                        const RecordsDone& done) -> std::shared_ptr<fiber::Cancellable> {
+    EXPECT_TRUE(ReadStamp(session, {{Consistency::kOne, 6}}));
+    done(std::vector<std::optional<state::Record>>{Stamped(5)});
+    return nullptr;
+  };
+  bool has_succeeded = false;
+  ReadInSession(session, KeyspaceId(1), {"k"}, Consistency::kAll, read,
+                [&](const auto& records) { has_succeeded = records.has_value(); });
+  EXPECT_TRUE(has_succeeded);
+}
+
 TEST(SessionRead, QuorumSufficesForADroppedKeyOnlyWithoutWritesAtOne) {
   for (const bool weak : {false, true}) {
     const auto session = std::make_shared<ReadSession>();

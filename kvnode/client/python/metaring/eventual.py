@@ -169,6 +169,8 @@ class EventualCall:
         answers: list[Any] = [None] * len(keys)
         pending, level, quorum_suffices = list(range(len(keys))), self._level, False
         while pending:
+            # Other threads can advance the session during the read.
+            seen = {at: session.stamp_of(hashes[at]) for at in pending}
             try:
                 found = self._read_at([keys[at] for at in pending], level)
             except Unavailable as error:
@@ -182,7 +184,7 @@ class EventualCall:
             verdicts = {at: session.check(hashes[at], _state_of(answers[at])) for at in pending}
             if level is Consistency.ALL:
                 if any(verdicts[at] is Verdict.BEHIND and _is_lww_version(_state_of(answers[at]))
-                       for at in pending):
+                       and _state_of(answers[at]).version < seen[at] for at in pending):
                     raise _behind_session(Unavailable('all have an older one'))
                 break
             pending = [at for at in pending if verdicts[at] is not Verdict.CURRENT]
