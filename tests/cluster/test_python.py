@@ -181,6 +181,21 @@ class Records(PythonTest):
         self.admin.keyspace_create('ks')
         self.assertRaises(metaring.Stale, list, scan)
 
+    def test_a_keyspace_that_is_replaced_during_the_first_page_is_not_mixed_into_the_scan(self):
+        self.ks.put_many({'a': 'old', 'b': 'old'})
+        call, pages = NodeSet.call, []
+
+        def replace_after_first_page(nodes, method, *arguments):
+            reply = call(nodes, method, *arguments)
+            if method == 'scan' and not pages:
+                pages.append(reply)
+                self.admin.keyspace_drop('ks')
+                self.admin.keyspace_create('ks')
+                self.admin.put_many('ks', {'a': 'new', 'b': 'new'})
+            return reply
+        with mock.patch.object(NodeSet, 'call', replace_after_first_page):
+            self.assertEqual(list(self.ks.scan(page_size=1)), list(self.ks.scan()))
+
     def test_numbers_out_of_range(self):
         for wrong in (1 << 63, -(1 << 63) - 1, 'five'):
             with self.assertRaises(metaring.InvalidArgument):

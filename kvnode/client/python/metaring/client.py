@@ -393,11 +393,16 @@ class Client(ClientSnapshots):
             request.target = copy.copy(request.target)
             request.target.keyspace_id = scan.keyspace_id
             return self._scan_page(request, scan, timeout)
+        start = copy.copy(scan)
         items, more = self._by_placement(lambda: self._scan_page(request, scan, timeout), timeout)
-        if more and scan.keyspace_id is None:  # the page was not routed by the cluster map
-            info = self.eventual.look_up(request.target.keyspace, self.seconds(timeout))
-            scan.keyspace_id = None if info is None else info.id
-        return items, more
+        if not more or scan.keyspace_id is not None:
+            return items, more
+        # The page was not routed by the cluster map, so nothing says which keyspace it is from.
+        info = self.eventual.look_up(request.target.keyspace, self.seconds(timeout))
+        if info is None:
+            return items, more
+        vars(scan).update(vars(start), keyspace_id=info.id)
+        return self.scan_page(request, scan, timeout)
 
     def _by_placement(self, read: Callable[[], _Value], timeout: float | None) -> _Value:
         """Repeats a read with a new cluster map if its keyspace was dropped and created again."""
