@@ -2,12 +2,13 @@
 """Nodes that come back under their old id with an empty data directory, or with one that was
 replaced: the cluster heals by itself, and nothing that was acknowledged is lost."""
 
+import contextlib
 import shutil
 
 from cluster_harness import REPLICAS, RING_SIZE, Cluster, metaring
 from harness import ClusterTest, main, wait_until
 from history import Workload, clients_of
-from kv_wire import I32, I64
+from kv_wire import I32, I64, Refused
 from node_harness import Kvnode
 from rounds import rounds
 
@@ -99,6 +100,12 @@ class Replaced(ClusterTest):
     def test_slots_that_move_to_it_later_are_not_given_up(self):
         def replicas_on(node):
             return self.cluster.status(node)[REPLICAS]
+
+        def drains_source(node):
+            with contextlib.suppress(Refused), node.connect() as connection:
+                connection.call('node_update', {1: I64(3), 2: I32(0), 4: True})
+                return True
+            return False  # it does not lead the cluster map
         keys = [f'key-{number}' for number in range(8 * RING_SIZE)]
         first, replaced, source = self.nodes
         with self.cluster.client() as client:
@@ -113,9 +120,8 @@ class Replaced(ClusterTest):
             for key in keys:
                 client.put('single', key, 'x')
             resets, held = replaced.said().count('were reset to empty'), replicas_on(replaced)
-            with first.connect() as connection:
-                source.freeze()
-                connection.call('node_update', {1: I64(3), 2: I32(0), 4: True})
+            source.freeze()
+            wait_until(lambda: any(map(drains_source, (first, replaced))), 'the map is changed')
             wait_until(lambda: replicas_on(replaced) > held, 'a slot begins to move')
             source.thaw()
             wait_until(lambda: replicas_on(source) == 1, 'the slots have moved')
