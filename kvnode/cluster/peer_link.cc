@@ -373,8 +373,12 @@ void PeerLink::Ask(const SlotStep& step, PeerLinks::StepCallback done) {
   wire::Node_slot_step_args arguments;
   arguments.request = ToWire(EnvelopeNow(), step);
   arguments.__isset.request = true;
-  steps_.Call("slot_step", CallFrame("slot_step", arguments), In(options_.step_deadline),
+  // A step that times out is sent again. If it was only queued, that overloads the peer further.
+  constexpr std::chrono::milliseconds kPerQueuedStep{20};
+  const auto queued = std::min(flow_->steps++ * kPerQueuedStep, 3 * options_.step_deadline);
+  steps_.Call("slot_step", CallFrame("slot_step", arguments), In(options_.step_deadline + queued),
               [flow = flow_, done = std::move(done)](const Result<ByteView>& raw) {
+                --flow->steps;
                 // Nodes that share no group exchange no heartbeats, so a cut shows here first.
                 if (!raw && raw.error().code != ErrorCode::kBusy) {
                   flow->OnLoop([](PeerLink& here) { here.Beat(); });

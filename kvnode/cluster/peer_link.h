@@ -56,6 +56,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
     std::atomic<uint64_t> bytes{0};
     // `bytes` has reached bytes_max, and not been at half of it since.
     std::atomic<bool> full{false};
+    std::atomic<int64_t> steps{0};       // in flight
     std::atomic<bool> delivered{false};  // something, since the last loss
     // The highest cluster version that the peer supports, by its last greeting; 0: not known.
     std::atomic<uint32_t> version_max{0};
