@@ -5,7 +5,7 @@ incident."""
 import concurrent.futures
 
 from harness import wait_until
-from incident_kinds import KEYS, Subject
+from incident_kinds import KEYS, OUTAGES, Subject
 from repair_harness import RepairTest
 from runbooks import kvctl_commands
 
@@ -117,6 +117,15 @@ class IncidentTest(RepairTest):
                        self._backup_options(subject), name)
             subject.allowed = subject.backed_up
 
+    def _volumes_are_readable(self):
+        """In every slot. A subject's files are in one directory, and so in only one of them."""
+        try:
+            for subject in self.those(lambda kind: kind.engine == 'volume'):
+                list(self.impatient.scan(subject.kind.name))
+        except OUTAGES:
+            return False
+        return True
+
     def check_during(self, affected, is_reported=True):
         """No answer is wrong, the other keyspaces work, and the diagnosis is true."""
         def others(kind):
@@ -128,7 +137,7 @@ class IncidentTest(RepairTest):
         def health_is_true():
             is_healthy = self.kvctl('health', '--cluster', status=None).returncode == 0
             failed = self.unwritable(self.subjects, 'checked') | self.unreadable(self.subjects)
-            return is_healthy == (not failed)
+            return is_healthy == (not failed and self._volumes_are_readable())
         wait_until(health_is_true, '`kvctl health --cluster` agrees with the requests')
         if is_reported:
             wait_until(lambda: self.kvctl('status', status=None).returncode == 1,
