@@ -41,6 +41,19 @@ bool HasSession(const std::vector<FileLock>& locks, SessionId session) {
                      [&](const FileLock& lock) { return lock.owner.session == session; });
 }
 
+// The parts of `range` that its owner holds, each in the weaker of the two modes.
+std::vector<FileLock> HeldParts(const std::vector<FileLock>& held, const FileLock& range) {
+  std::vector<FileLock> parts;
+  for (const FileLock& own : held) {
+    if (own.owner != range.owner || own.last < range.first || own.first > range.last) continue;
+    FileLock& part = parts.emplace_back(range);
+    part.first = std::max(own.first, range.first);
+    part.last = std::min(own.last, range.last);
+    if (own.mode == LockMode::kShared) part.mode = own.mode;
+  }
+  return parts;
+}
+
 bool MayPassLater(ErrorCode code) {
   return code == ErrorCode::kUnavailable || code == ErrorCode::kDeadlineExceeded ||
          code == ErrorCode::kCancelled || code == ErrorCode::kUnknownOutcome ||
@@ -234,7 +247,11 @@ Result<std::optional<LockedFile::Verdict>> LockedFile::Step(const Attempt& attem
   {
     const MutexLock lock(mutex_);
     // Lost locks keep the mount's other processes out until their owners release them.
-    if (lost_ && FindConflict(held_, request.lock) != nullptr) return Verdict{LockOutcome::kBusy};
+    // Those owners must not wait, because they could be waiting for each other.
+    if (lost_ && !HoldsAny(held_, request.lock.owner) &&
+        FindConflict(held_, request.lock) != nullptr) {
+      return Verdict{LockOutcome::kBusy};
+    }
     if (lost_) return Fail(LostLockError());
     if (!fenced_) session_ = session;
     if (IsHeld(held_, request.lock)) {
@@ -416,19 +433,26 @@ void LockedFile::Downgrade(FileLock range) {
     ++releases_;
     NoteChange();
   }
+  for (const FileLock& part : DowngradedParts(confirmed_, range)) AddLock(confirmed_, part);
 }
 
 // Before the lock is added to held_.
 void LockedFile::NoteGrant(const LockRequest& request) {
   uses_[request.lock.owner] = {request.handle};
   if (unconfirmed_.empty()) confirmed_ = held_;
+  for (const FileLock& part : DowngradedParts(confirmed_, request.lock)) AddLock(confirmed_, part);
   unconfirmed_.push_back(request.lock);
 }
 
 void LockedFile::Confirm(const FileLock& granted) {
   const MutexLock lock(mutex_);
   unconfirmed_.erase(std::ranges::find(unconfirmed_, granted));
-  AddLock(confirmed_, granted);
+  // Other threads of the owner may have unlocked, downgraded or upgraded parts since the grant.
+  std::vector<FileLock> parts = HeldParts(held_, granted);
+  for (const FileLock& earlier : confirmed_) {
+    if (earlier.mode == LockMode::kExclusive) RemoveLock(parts, earlier);
+  }
+  for (const FileLock& part : parts) AddLock(confirmed_, part);
 }
 
 // It only takes away, so the stored record still covers what is held.

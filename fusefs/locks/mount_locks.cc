@@ -110,7 +110,8 @@ std::vector<Ino> MountLocks::ListFiles() const {
 // --- requests ------------------------------------------------------------------------------------
 
 Result<LockOutcome> MountLocks::Lock(Ino ino, LockRequest request,
-                                     const std::function<bool()>& keep_waiting) {
+                                     const std::function<bool()>& keep_waiting,
+                                     const std::function<Status()>& may_keep) {
   has_locked_ = true;
   const Pin file(*this, ino);
   if (request.wait)
@@ -120,14 +121,15 @@ Result<LockOutcome> MountLocks::Lock(Ino ino, LockRequest request,
   if (!keeps_waiters) file->Withdraw(request.lock.ticket);
   if (outcome == LockOutcome::kDone) {
     const bool revalidates = !keeps_waiters && ctx_.scope != LockScope::kMount;
-    const Status revalidated = revalidates ? ctx_.host.RevalidateFile(ino) : Status();
-    if (revalidated) {
+    Status kept = revalidates ? ctx_.host.RevalidateFile(ino) : Status();
+    if (kept && may_keep) kept = may_keep();
+    if (kept) {
       file->Confirm(request.lock);
       return outcome;
     }
     // A caller that gets an error does not unlock.
     file->Undo(request.lock);
-    outcome = Fail(revalidated.error());
+    outcome = Fail(kept.error());
   } else if (keeps_waiters || !outcome) {
     return outcome;
   }

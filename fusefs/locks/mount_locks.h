@@ -40,8 +40,10 @@ class MountLocks : public WriteFence {
   bool needs_renewal() const { return has_locked_ && !session_.valid(); }
 
   // `keep_waiting` is called at least ten times per second while a request waits; false ends the
-  // request with kInterrupted. After an error the lock is held only if revalidation has failed.
-  Result<LockOutcome> Lock(Ino ino, LockRequest request, const std::function<bool()>& keep_waiting);
+  // request with kInterrupted. `may_keep` runs after the grant and can still fail the request.
+  // After an error the owner has no new lock, but a downgrade may have taken effect.
+  Result<LockOutcome> Lock(Ino ino, LockRequest request, const std::function<bool()>& keep_waiting,
+                           const std::function<Status()>& may_keep = {});
   // Releases the range, and stores that before it returns unless the cluster is unreachable. An
   // error means that the lock was lost or that changes of the file were dropped; it is released.
   Result<LockOutcome> Unlock(Ino ino, const FileLock& range);

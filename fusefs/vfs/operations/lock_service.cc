@@ -210,9 +210,10 @@ Result<LockOutcome> LockService::Lock(Ino ino, const LockRequest& wanted,
         "wait for other mounts but do not keep them out",
         no_session);
   }
-  ASSIGN_OR_RETURN(const LockOutcome outcome, locks_.Lock(ino, wanted, keep_waiting));
-  // A downgrade flushes the file, and gives up the changes that cannot be stored.
-  RETURN_IF_ERROR(parts_.losses.CheckHandle(ino, HandleId{wanted.handle}));
+  // The file can lose changes while the request waits, or when a downgrade flushes it.
+  const auto check = [&] { return parts_.losses.CheckHandle(ino, HandleId{wanted.handle}); };
+  ASSIGN_OR_RETURN(const LockOutcome outcome, locks_.Lock(ino, wanted, keep_waiting, check));
+  if (outcome != LockOutcome::kDone) RETURN_IF_ERROR(check());
   return outcome;
 }
 

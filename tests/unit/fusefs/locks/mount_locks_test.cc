@@ -13,125 +13,11 @@
 #include "fusefs/locks/lock_rules.h"
 #include "fusefs/meta/codec.h"
 #include "fusefs/meta/keys.h"
-#include "kvnode/client/passing_kv.h"
+#include "tests/unit/fusefs/locks/locking_mount.h"
 #include "tests/unit/fusefs/ops/test_volume.h"
 
 namespace metaring::fusefs {
 namespace {
-
-constexpr int64_t kSecondNanos = 1'000'000'000;
-constexpr int64_t kTestLeaseNanos = 20 * kSecondNanos;
-
-// Counts requests, and loses or delays transactions.
-class UnreliableKv : public client::PassingKv {
- public:
-  enum class Fault { kNone, kRefused, kAppliedUnknown, kDelayed };
-  using PassingKv::PassingKv;
-
-  Result<std::optional<client::Record>> Get(ByteView key) override {
-    ++reads;
-    return PassingKv::Get(key);
-  }
-  Result<client::TransactReply> Transact(const client::Transaction& transaction) override {
-    ++writes;
-    const Fault now = std::exchange(fault, Fault::kNone);
-    if (now == Fault::kNone) return PassingKv::Transact(transaction);
-    if (now == Fault::kRefused) return Fail(ErrorCode::kUnavailable, "no leader");
-    delayed_ = transaction;
-    if (now == Fault::kAppliedUnknown) Deliver();
-    return Fail(ErrorCode::kUnknownOutcome, "no reply");
-  }
-  // Whether the delayed transaction is applied.
-  bool Deliver() {
-    const auto transaction = std::exchange(delayed_, std::nullopt);
-    return transaction && PassingKv::Transact(*transaction)->succeeded;
-  }
-  client::KeySlots slots() override {
-    client::KeySlots one;
-    one.keyspace.id = keyspace;
-    return one;
-  }
-
-  Fault fault = Fault::kNone;
-  KeyspaceId keyspace;
-  int reads = 0;
-  int writes = 0;
-
- private:
-  std::optional<client::Transaction> delayed_;
-};
-
-// A mount with one file, of which it may have buffered content.
-class LockingMount : private LockHost {
- public:
-  LockingMount(TestVolume& volume, Node file, uint64_t session)
-      : kv(volume.kv()),
-        locks(kv, volume.clock(), *this, std::chrono::milliseconds(1)),
-        volume_(volume),
-        file_(std::move(file)) {
-    Renew(session);
-  }
-
-  void Renew(uint64_t session) {
-    const SessionRecord record{"host", "/mnt", {}, kTestLeaseNanos / 1'000'000, ++renewals_, 0};
-    if (session != 0) {
-      EXPECT_TRUE(volume_.kv().Put(keys::Session(SessionId{session}), EncodeSession(record)));
-    }
-    locks.SetSession(SessionId{session}, volume_.clock().MonotonicNanos() + kTestLeaseNanos);
-  }
-  // Without `waits` the request does not block. The handle is the owner's number.
-  Result<LockOutcome> Lock(const FileLock& lock, const std::function<bool()>& waits = {}) {
-    volume_.clock().Advance(1);
-    const auto keep_waiting = [&] {
-      volume_.clock().Advance(1);
-      return waits && waits();
-    };
-    return locks.Lock(ino(), {lock, lock.owner.id, waits != nullptr}, keep_waiting);
-  }
-  Result<LockOutcome> Unlock(const FileLock& range) { return locks.Unlock(ino(), range); }
-  Context Fenced() {
-    Context ctx = volume_.ctx().Over(kv);
-    ctx.fence = &locks;
-    return ctx;
-  }
-  Result<Node> Write(const Bytes& content) { return WriteAt(Fenced(), file_, 0, content); }
-  InodeRef ref() const { return file_.ref(); }
-  Ino ino() const { return file_.inode.ino; }
-
-  UnreliableKv kv;
-  MountLocks locks;
-  Bytes buffered;
-  std::optional<Error> flush_error;
-  bool has_dirty_pages = false;
-  bool can_revalidate = true;
-  std::function<void()> at_next_revalidation;
-  int revalidations = 0;
-
- private:
-  Status FlushFile(Ino /*file*/) override {
-    if (buffered.empty()) return {};
-    if (flush_error) return Fail(*flush_error);
-    RETURN_IF_ERROR(Write(buffered));
-    buffered.clear();
-    return {};
-  }
-  Status RevalidateFile(Ino /*file*/) override {
-    ++revalidations;
-    if (at_next_revalidation) std::exchange(at_next_revalidation, nullptr)();
-    return can_revalidate ? Status{} : Fail(ErrorCode::kDeadlineExceeded, "stale pages");
-  }
-  Status AbandonFile(Ino /*file*/, const Error& why) override { return AbandonAll(why); }
-  Status AbandonAll(const Error& /*why*/) override {
-    buffered.clear();
-    return has_dirty_pages ? Fail(ErrorCode::kDeadlineExceeded, "dirty pages") : Status{};
-  }
-  Place PlaceOfFile(Ino /*file*/) override { return file_.place; }
-  void Wake() override {}
-
-  TestVolume& volume_;
-  const Node file_;
-  uint64_t renewals_ = 0;
-};
 
 FileLock Exclusive(uint64_t owner = 1, int64_t first = 0, int64_t last = kLockOffsetMax) {
   return {{{}, owner, LockFamily::kFcntl}, LockMode::kExclusive, first, last, 77, 0};
@@ -253,6 +139,50 @@ TEST_F(MountLocksTest, TwoOverlappingRequestsThatFailLeaveNoLock) {
     EXPECT_EQ(b.Lock(Shared()), kDone);
   };
   EXPECT_FALSE(a.Lock(Shared()));
+  EXPECT_EQ(b.Lock(Exclusive()), kDone);
+}
+
+TEST_F(MountLocksTest, AFailedUpgradeDuringADowngradeLeavesASharedLock) {
+  ASSERT_EQ(a.Lock(Exclusive()), kDone);
+  a.at_next_revalidation = [&] { a.FailToLock(Exclusive()); };
+  ASSERT_EQ(a.Lock(Shared()), kDone);
+  EXPECT_EQ(b.Lock(Exclusive()), kBusy);
+  EXPECT_EQ(b.Lock(Shared()), kDone);
+}
+
+TEST_F(MountLocksTest, AFailedRequestDoesNotKeepARangeThatWasUnlockedDuringAnEarlierOne) {
+  a.at_next_revalidation = [&] {
+    a.at_next_revalidation = [&] { EXPECT_EQ(a.Unlock(Exclusive(1, 0, 9)), kDone); };
+    EXPECT_EQ(a.Lock(Exclusive(1, 0, 9)), kDone);
+    a.FailToLock(Exclusive(1, 0, 9));
+  };
+  ASSERT_EQ(a.Lock(Exclusive(2, 100, 100)), kDone);
+  EXPECT_EQ(b.Lock(Exclusive(1, 0, 9)), kDone);
+}
+
+TEST_F(MountLocksTest, AFailedRequestKeepsAnUpgradeThatOvertookItsSharedLock) {
+  a.at_next_revalidation = [&] {
+    a.at_next_revalidation = [&] { EXPECT_EQ(a.Lock(Exclusive(1, 0, 9)), kDone); };
+    EXPECT_EQ(a.Lock(Shared(1, 0, 9)), kDone);
+    a.FailToLock(Exclusive(1, 0, 9));
+  };
+  ASSERT_EQ(a.Lock(Exclusive(2, 100, 100)), kDone);
+  EXPECT_EQ(b.Lock(Shared(1, 0, 9)), kBusy);
+}
+
+TEST_F(MountLocksTest, OwnersOfLostLocksDoNotWaitForEachOther) {
+  ASSERT_EQ(a.Lock(Shared(1)), kDone);
+  ASSERT_EQ(a.Lock(Shared(2)), kDone);
+  a.Renew(103);
+  const auto upgraded = a.Lock(Exclusive(1), [] { return false; });
+  ASSERT_FALSE(upgraded);
+  EXPECT_EQ(upgraded.error().code, ErrorCode::kIo);
+}
+
+TEST_F(MountLocksTest, ALockThatItsCallerRejectsIsReleased) {
+  const auto reject = []() -> Status { return Fail(ErrorCode::kIo, "the file lost changes"); };
+  EXPECT_FALSE(a.locks.Lock(
+      a.ino(), {Exclusive(), 1, false}, [] { return false; }, reject));
   EXPECT_EQ(b.Lock(Exclusive()), kDone);
 }
 
