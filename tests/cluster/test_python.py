@@ -196,6 +196,19 @@ class Records(PythonTest):
         with mock.patch.object(NodeSet, 'call', replace_after_first_page):
             self.assertEqual(list(self.ks.scan(page_size=1)), list(self.ks.scan()))
 
+    def test_a_scan_fails_if_its_keyspace_is_dropped_during_the_first_page(self):
+        self.ks.put_many({'a': 'old', 'b': 'old'})
+        call = NodeSet.call
+
+        def drop_after_page(nodes, method, *arguments):
+            reply = call(nodes, method, *arguments)
+            if method == 'scan':
+                self.admin.keyspace_drop('ks')
+            return reply
+        with mock.patch.object(NodeSet, 'call', drop_after_page):
+            with self.assertRaises(metaring.NotFound):
+                next(self.ks.scan(page_size=1))
+
     def test_numbers_out_of_range(self):
         for wrong in (1 << 63, -(1 << 63) - 1, 'five'):
             with self.assertRaises(metaring.InvalidArgument):

@@ -399,9 +399,11 @@ class Client(ClientSnapshots):
             return items, more
         # The page was not routed by the cluster map, so nothing says which keyspace it is from.
         info = self.eventual.look_up(request.target.keyspace, self.seconds(timeout))
+        vars(scan).update(vars(start))
         if info is None:
-            return items, more
-        vars(scan).update(vars(start), keyspace_id=info.id)
+            raise Stale(f'keyspace "{request.target.keyspace}" was dropped, or its grant was '
+                        'revoked, during the scan')
+        scan.keyspace_id = info.id
         return self.scan_page(request, scan, timeout)
 
     def _by_placement(self, read: Callable[[], _Value], timeout: float | None) -> _Value:
