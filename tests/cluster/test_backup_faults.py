@@ -74,6 +74,15 @@ class BackupFaults(AdminTest):
         self.kvctl('restore', self.file, '--keyspace', 'copy', '--resume')
         self.assertEqual(self.content('copy'), {'a': b'old', 'b': b'old', 'z': b'new'})
 
+    def test_a_restore_keeps_what_a_client_has_put_meanwhile(self):
+        whole = self.backup()
+        restore = self.hanging_restore('copy')
+        for key in 'az':
+            self.kvctl('put', 'copy', key, 'new')
+        restore.communicate(whole[len(head_of(whole)):])
+        self.assertEqual(restore.returncode, 0)
+        self.assertEqual(self.content('copy'), {'a': b'new', 'b': b'old', 'z': b'new'})
+
     def test_joined_backups_are_refused_and_padding_is_not(self):
         whole = self.backup()
         self.file.write_bytes(whole + bytes(512))

@@ -21,10 +21,34 @@ bool IsClientKey(ByteView key) {
          fusefs::keys::ParseSession(key) || fusefs::keys::ParseExpiredSession(key);
 }
 
-Status RecordSink::Write(client::Transaction& transaction) const {
-  if (transaction.then_ops.empty()) return {};
-  RETURN_IF_ERROR(target_.kv->Transact(transaction));
-  transaction.then_ops.clear();
+Status RecordSink::Write(client::Transaction& transaction, Existing existing) const {
+  std::vector<client::Op>& ops = transaction.then_ops;
+  std::vector<client::Compare>& compares = transaction.compares;
+  for (size_t i = 0; existing == Existing::kKept && i < ops.size(); ++i) {
+    compares.emplace_back().kind = client::Compare::Kind::kAbsent;
+    compares.back().key = ops[i].key;
+  }
+  while (!ops.empty()) {
+    ASSIGN_OR_RETURN(const client::TransactReply reply, target_.kv->Transact(transaction));
+    if (reply.succeeded) break;
+    const auto written = static_cast<std::ptrdiff_t>(reply.failed_compare);
+    ops.erase(ops.begin() + written);
+    compares.erase(compares.begin() + written);
+  }
+  transaction = {};
+  return {};
+}
+
+// It may not fit into a transaction, so the check and the put are two requests.
+Status RecordSink::WriteLarge(client::ScanItem item, Existing existing) const {
+  if (existing == Existing::kKept) {
+    ASSIGN_OR_RETURN(const auto stored, target_.kv->Get(item.key));
+    if (stored) return {};
+  }
+  state::Encoded value{std::move(item.record.value), item.record.codec};
+  const int64_t ttl_ms = item.record.ttl_ms;
+  RETURN_IF_ERROR(ttl_ms == 0 ? target_.kv->Put(item.key, std::move(value), std::nullopt)
+                              : target_.kv->PutExpiring(item.key, std::move(value), ttl_ms));
   return {};
 }
 
@@ -73,7 +97,7 @@ Status RecordSink::WriteMissing(std::span<PlacedItem> placed) const {
     for (size_t i = 0; i < keys.size(); ++i) {
       if (!(*stored)[i]) missing.push_back(std::move(placed[i]));
     }
-    RETURN_IF_ERROR(WriteAll(missing));
+    RETURN_IF_ERROR(WriteAll(missing, Existing::kKept));
     placed = placed.subspan(keys.size());
   }
   return {};
@@ -81,7 +105,7 @@ Status RecordSink::WriteMissing(std::span<PlacedItem> placed) const {
 
 Status RecordSink::Add(std::vector<client::ScanItem> items) {
   std::vector<PlacedItem> placed = Place(std::move(items));
-  return sink_ == Sink::kResumed ? WriteMissing(placed) : WriteAll(placed);
+  return sink_ == Sink::kResumed ? WriteMissing(placed) : WriteAll(placed, Existing::kKept);
 }
 
 Status RecordSink::Change(std::vector<client::KeyVersion> changes) {
@@ -105,30 +129,27 @@ Status RecordSink::Change(std::vector<client::KeyVersion> changes) {
     deletes.push_back({slot, {std::move(item.key), {}}, /*deletes=*/true});
   }
   std::ranges::sort(deletes, {}, &PlacedItem::slot);
-  RETURN_IF_ERROR(WriteAll(deletes));
+  RETURN_IF_ERROR(WriteAll(deletes, Existing::kReplaced));
   std::vector<PlacedItem> placed = Place(std::move(puts));
-  return WriteAll(placed);
+  return WriteAll(placed, Existing::kReplaced);
 }
 
-Status RecordSink::WriteAll(std::span<PlacedItem> placed) const {
+Status RecordSink::WriteAll(std::span<PlacedItem> placed, Existing existing) const {
   client::Transaction batch;
   size_t batch_bytes = 0;
   SlotId slot;
   for (auto& [its_slot, item, deletes] : placed) {
     const size_t bytes = item.key.size() + item.record.value.size();
     if (bytes > kSinkBytesMax && !deletes) {
-      RETURN_IF_ERROR(Write(batch));
+      RETURN_IF_ERROR(Write(batch, existing));
       batch_bytes = 0;
-      state::Encoded value{std::move(item.record.value), item.record.codec};
-      const int64_t ttl_ms = item.record.ttl_ms;
-      RETURN_IF_ERROR(ttl_ms == 0 ? target_.kv->Put(item.key, std::move(value), std::nullopt)
-                                  : target_.kv->PutExpiring(item.key, std::move(value), ttl_ms));
+      RETURN_IF_ERROR(WriteLarge(std::move(item), existing));
       continue;
     }
     const bool is_full =
         batch_bytes + bytes > kSinkBytesMax || batch.then_ops.size() >= kSinkItemsMax;
     if (is_full || its_slot != slot) {
-      RETURN_IF_ERROR(Write(batch));
+      RETURN_IF_ERROR(Write(batch, existing));
       batch_bytes = 0;
       slot = its_slot;
     }
@@ -140,7 +161,7 @@ Status RecordSink::WriteAll(std::span<PlacedItem> placed) const {
     op.codec = item.record.codec;
     op.ttl_ms = item.record.ttl_ms;
   }
-  return Write(batch);
+  return Write(batch, existing);
 }
 
 Result<bool> RecordSink::End() {
@@ -152,7 +173,7 @@ Result<bool> RecordSink::End() {
     clients.swap(clients_);
   }
   if (!volume) {
-    RETURN_IF_ERROR(WriteAll(clients));
+    RETURN_IF_ERROR(WriteAll(clients, Existing::kReplaced));
     return false;
   }
   state::Encoded value{std::move(volume->record.value), volume->record.codec};

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// RecordSink: writes all records of a keyspace into an empty one, in any order and from many
-// threads. Those of one slot go together, so that no transaction is over several.
+// RecordSink writes all records of a keyspace into a new one, in any order and from many threads.
+// Each transaction stays within one slot.
 //
-// A volume's own record is written last, whenever it comes: so what did not get to its end is no
-// volume, and nobody formats over it or mounts it.
+// A volume's own record is written last, so an incomplete volume can be neither formatted nor
+// mounted.
 #ifndef METARING_KVNODE_CTL_COPY_RECORD_SINK_H_
 #define METARING_KVNODE_CTL_COPY_RECORD_SINK_H_
 
@@ -42,7 +42,8 @@ class RecordSink {
   RecordSink(const client::OpenedKeyspace& target, uint32_t ring_size, Sink sink)
       : target_(target), ring_size_(ring_size), sink_(sink) {}
 
-  // They are stored when it returns, except for a volume's own record and client keys.
+  // They are stored when it returns, except for a volume's own record and client keys. A key that
+  // exists already is left alone, because a client may have written it.
   Status Add(std::vector<client::ScanItem> items);
   // The puts and deletes of an increment, after all that was before it.
   Status Change(std::vector<client::KeyVersion> changes);
@@ -56,11 +57,14 @@ class RecordSink {
     client::ScanItem item;
     bool deletes = false;
   };
+  enum class Existing : bool { kKept, kReplaced };
+
   std::vector<PlacedItem> Place(std::vector<client::ScanItem> items);
   // Both move the items out.
-  Status WriteAll(std::span<PlacedItem> placed) const;
+  Status WriteAll(std::span<PlacedItem> placed, Existing existing) const;
   Status WriteMissing(std::span<PlacedItem> placed) const;
-  Status Write(client::Transaction& transaction) const;
+  Status Write(client::Transaction& transaction, Existing existing) const;
+  Status WriteLarge(client::ScanItem item, Existing existing) const;
 
   const client::OpenedKeyspace& target_;
   const uint32_t ring_size_;
