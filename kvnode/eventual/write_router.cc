@@ -14,6 +14,10 @@
 namespace metaring::eventual {
 namespace {
 
+constexpr const char* kDamagedSiblings =
+    "the key's siblings have a wrong checksum on every replica that could take the put; restore "
+    "any missing nodes, or delete the key first";
+
 bool Lists(const std::vector<NodeId>& nodes, NodeId node) {
   return std::ranges::find(nodes, node) != nodes.end();
 }
@@ -113,6 +117,14 @@ void WriteRouter::DeleteWhatIsRead(const WriteRequest& write, const Done<state::
                     on_read);
 }
 
+bool WriteRouter::WouldHideDamage(Scope scope, const WriteRequest& write) {
+  if (!write.value || !context_.layout->Find(scope.keyspace)->HasSiblings()) return false;
+  Replica& replica = context_.replicas.Of(scope);
+  if (!context_.replicas.LoadOrDiscard(replica, write.key).was_damaged) return false;
+  context_.FillIfComplete(replica);  // the only replica has nobody to wait for
+  return true;
+}
+
 void WriteRouter::Route(Routed routed) {
   const WriteRequest& write = routed.write;
   const auto keyspace = context_.FindKeyspace(write.target.keyspace);
@@ -120,15 +132,17 @@ void WriteRouter::Route(Routed routed) {
   const Scope scope = context_.layout->ScopeOf(**keyspace, write.key);
   const SlotReplicas& sets = *context_.layout->Find(scope);
   if (sets.Contains(context_.self) && !Lists(routed.full, context_.self)) {
-    if (writes_.HasSpaceFor(write)) return Coordinate(scope, std::move(routed));
-    routed.full.push_back(context_.self);
+    const bool has_space = writes_.HasSpaceFor(write);
+    if (has_space && !WouldHideDamage(scope, write)) return Coordinate(scope, std::move(routed));
+    (has_space ? routed.damaged : routed.full).push_back(context_.self);
   }
   Votes refusals;
   for (const NodeId node : routed.full) refusals.Note(node, Verdict::kNoSpace);
   const auto tally = refusals.Count(context_, *write.target.level, quorum::Access::kWrite, sets);
   const bool is_unmet = tally.outcome == quorum::Tally::Outcome::kUnmet;
   const auto may_coordinate = [&](NodeId node) {
-    return refusals.Awaits(context_, node) && !Lists(routed.misdirected, node);
+    return refusals.Awaits(context_, node) && !Lists(routed.misdirected, node) &&
+           !Lists(routed.damaged, node);
   };
   auto next = std::ranges::find_if(sets.all, [&](NodeId node) {
     return may_coordinate(node) && !context_.host.IsSuspect(node);
@@ -140,6 +154,8 @@ void WriteRouter::Route(Routed routed) {
   if (is_unmet) {
     return routed.done(Fail(refusals.Explain(context_, *write.target.level, tally, false)));
   }
+  if (!routed.damaged.empty() && routed.misdirected.empty())
+    return routed.done(Fail(ErrorCode::kCorrupt, kDamagedSiblings));
   routed.done(Fail(ErrorCode::kUnavailable,
                    "the nodes disagree about the replicas of the key, because the cluster map is "
                    "changing; try again"));
@@ -219,6 +235,11 @@ void WriteRouter::OnForwardReply(NodeId node, Routed routed, ForwardReply* reply
     (reply->misdirected ? routed.misdirected : routed.full).push_back(node);
     return Route(std::move(routed));
   }
+  if (reply->error_message == kDamagedSiblings) {
+    if (routed.is_located) return routed.done(Fail(UnsafeRetry("its record is damaged")));
+    routed.damaged.push_back(node);
+    return Route(std::move(routed));
+  }
   if (reply->error_code == 0) context_.stamps.Observe(reply->stamp, context_.Wall());
   routed.done(FromForwardReply(*reply));
 }
@@ -230,6 +251,10 @@ void WriteRouter::Serve(Caller caller, ForwardRequest& request) {
   const Result<Scope> scope = Validate(write);
   if (!has_level || !scope || !context_.layout->IsReplica(*scope, context_.self)) {
     return context_.exchange.Reply(caller, ForwardReply{.misdirected = true}, 0);
+  }
+  if (WouldHideDamage(*scope, write)) {
+    return context_.exchange.Reply(caller,
+                                   ToForwardReply(Fail(ErrorCode::kCorrupt, kDamagedSiblings)), 0);
   }
   Coordinate(*scope, {std::move(write), [this, caller](Result<state::Written> written) {
                         context_.exchange.Reply(caller, ToForwardReply(std::move(written)), 0);

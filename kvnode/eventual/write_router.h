@@ -33,13 +33,16 @@ class WriteRouter {
     Done<state::Written> done{};
     std::vector<NodeId> misdirected{};  // they said that they do not hold the slot
     std::vector<NodeId> full{};
-    bool is_located = false;  // a retry that only the node of its first attempt may complete
+    std::vector<NodeId> damaged{};  // see WouldHideDamage
+    bool is_located = false;        // a retry that only the node of its first attempt may complete
   };
 
   // Also fills in the level.
   Result<Scope> Validate(WriteRequest& write) const;
   void DeleteWhatIsRead(const WriteRequest& write, const Done<state::Written>& done);
   void Route(Routed routed);
+  // A put here would replace the marker of damaged siblings, which may exist nowhere else.
+  bool WouldHideDamage(Scope scope, const WriteRequest& write);
   // This node is a replica of `scope`.
   void Coordinate(Scope scope, Routed routed);
   void StartAfterProbes(Scope scope, Routed routed);

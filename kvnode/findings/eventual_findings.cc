@@ -18,7 +18,7 @@ Finding DamagedRecords(const std::string& node, const client::EventualStatus& st
   return {Severity::kProblem, "eventual",
           fmt::format("{}: {} eventual records are damaged, such as key \"{}\" of keyspace {}",
                       node, status.damaged, Escaped(status.damaged_key), keyspace),
-          "repair the keyspace; if no replica has an intact copy, put the key again or delete it",
+          "repair the keyspace; if no replica has an intact copy, delete the key and put it again",
           "kvctl repair " + keyspace};
 }
 

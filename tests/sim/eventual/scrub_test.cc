@@ -175,6 +175,32 @@ TEST(EventualScrub, ADamagedKeyIsNotDeletedWhileItsIntactSiblingsAreDown) {
   EXPECT_FALSE(world.Delete(kScrubbed, "key", Level::kQuorum));
 }
 
+TEST(EventualScrub, APutDoesNotHideThatAllSiblingsAreDamaged) {
+  for (const uint32_t count : {1, 3}) {
+    World world(WithoutScrub(
+        {.nodes = count, .replicas = count, .conflict = placement::Conflict::kSiblings}));
+    ASSERT_TRUE(world.Put(kScrubbed, "key", "v", Level::kAll));
+    for (const NodeId id : world.Members()) Damage(world, id, Defect::kValue);
+    world.Run(1'000);
+    const auto put = world.Put(kScrubbed, "key", "w", Level::kQuorum);
+    ASSERT_FALSE(put);
+    EXPECT_EQ(put.error().code, ErrorCode::kCorrupt);
+    ASSERT_TRUE(world.Delete(kScrubbed, "key", Level::kAll));
+    EXPECT_TRUE(world.Put(kScrubbed, "key", "w", Level::kAll));
+  }
+}
+
+TEST(EventualScrub, APutGoesToTheReplicaWithIntactSiblings) {
+  World world(WithoutScrub({.conflict = placement::Conflict::kSiblings}));
+  ASSERT_TRUE(world.Put(kScrubbed, "key", "v", Level::kAll));
+  for (const NodeId id : {kScrubbed, NodeId(2)}) Damage(world, id, Defect::kValue);
+  world.Run(1'000);
+  ASSERT_TRUE(world.Put(kScrubbed, "key", "w", Level::kAll));
+  world.Run(3'000);
+  for (const NodeId id : world.Members())
+    EXPECT_EQ(ValuesOf(world.Get(id, "key", Level::kOne).value()).size(), 2U);
+}
+
 // "new" is on nodes 1 and 2, and node 3 has "old".
 void WriteWithoutTheThird(World& world) {
   ASSERT_TRUE(world.Put(kScrubbed, "key", "old", Level::kAll));
