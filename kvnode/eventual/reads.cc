@@ -27,6 +27,12 @@ void MergeScanned(ScanResult& scan, ReadReply& reply) {
   }
 }
 
+// Whether a purge could explain that the record lacks a write. A session must tell that from a
+// write that only a former replica has. An lww version is always newer than the purged ones.
+bool MayFollowPurge(const quorum::Record& record) {
+  return record.IsAbsent() || !record.seen.entries().empty();
+}
+
 // If so many replicas have lost the slot that the others cannot refill them, says so.
 std::optional<std::string> DescribeLoss(const Context& context, Scope scope, const Votes& votes) {
   const std::vector<NodeId>& replicas = context.layout->Find(scope)->current;
@@ -241,7 +247,7 @@ Error Reads::Explain(const Request& request, const Part& part, const quorum::Tal
       std::ranges::all_of(replicas, has_damage)) {
     return {ErrorCode::kCorrupt,
             "a record has a wrong checksum and no other replica has an intact copy; put its key "
-            "again, or delete it"};
+            "again if it is lww, or delete it"};
   }
   Error error = part.votes.Explain(context_, request.level, tally, false);
   const auto has_voted = [&](NodeId node) { return part.votes.HasVoted(node); };
@@ -264,7 +270,12 @@ void Reads::Answer(Request& request, std::optional<Error> error) {
   }
   if (error) return request.got(Fail(*std::move(error)));
   for (const Part& part : request.parts) {
-    for (const size_t key : part.keys) request.results[key].settled = part.settled;
+    for (const size_t key : part.keys) {
+      ReadResult& result = request.results[key];
+      result.settled = part.settled;
+      if (request.level == placement::Consistency::kAll && MayFollowPurge(result.record))
+        result.settled = std::max(result.settled, part.purged);
+    }
   }
   request.got(std::move(request.results));
 }

@@ -14,6 +14,7 @@ from admin_harness import AdminTest
 from cluster_harness import metaring
 from harness import FUSEFS, main, run, wait_until
 from library_client import LibraryClient, joined
+from metaring.eventual import EventualCall
 from metaring.eventual_writes import EventualWrites
 from metaring.wire.kv import ttypes
 from mount_harness import ClusterMount
@@ -188,13 +189,15 @@ class Healthy(ClientsTest):
         session = metaring.Session()
         keyspace = self.admin.keyspace('lww', session=session)
         keyspace.put('overlapped', 'old')
-        check = session.check
+        read_at = EventualCall._read_at
 
-        def write_and_check(*arguments):
+        def read_and_write(*arguments):
+            answers = read_at(*arguments)
             keyspace.put('overlapped', 'new')
-            return check(*arguments)
-        with unittest.mock.patch.object(session, 'check', write_and_check):
+            return answers
+        with unittest.mock.patch.object(EventualCall, '_read_at', read_and_write):
             self.assertEqual(keyspace.get('overlapped', consistency='all'), b'old')
+        self.assertEqual(keyspace.get('overlapped'), b'new')
 
     def check_refusals(self, language):
         client = self.client(language)
@@ -472,6 +475,32 @@ class Faults(ClientsTest):
         self.nodes[2].start()
         for language, token in zip(reversed(LANGUAGES), tokens):
             self.check_caught_up(language, token)
+
+    def test_a_session_does_not_miss_a_write_whose_only_node_is_out(self):
+        self.eventual('lww', replicas=2)
+        self.eventual('sib', replicas=2, conflict='siblings')
+        keys = [self.key_at(name, 3, 'key') for name in ('lww', 'sib')]
+        self.admin.put('sib', keys[1], 'old', consistency='all')
+        session, *keyspaces = self.in_session('python')
+        for node in self.nodes[:2]:
+            node.kill()
+        for keyspace, key in zip(keyspaces, keys):
+            keyspace.put(key, 'new')
+        self.nodes[2].kill()
+        for node in self.nodes[:2]:
+            node.start()
+        self.cluster.start_node(self)
+        self.kvctl('cluster', 'add', self.nodes[-1].node_address)
+        self.kvctl('cluster', 'set', 'heal-after', '5s')
+        self.assertIsNone(self.admin.get('lww', keys[0], consistency='all'))
+        self.assertEqual(self.admin.get('sib', keys[1], consistency='all'), b'old')
+        for language in LANGUAGES:
+            for keyspace, key in zip(self.in_session(language, session.token())[1:], keys):
+                with self.assertRaisesRegex(metaring.Unavailable, 'this session has seen'):
+                    keyspace.get(key)
+        self.nodes[2].start()
+        wait_until(lambda: self.admin.get('lww', keys[0], consistency='all'), 'the key is back')
+        self.assertEqual(keyspaces[0].get(keys[0]), b'new')
 
     def check_one_node_down(self, language):
         keyspace = self.client(language).keyspace('lww')

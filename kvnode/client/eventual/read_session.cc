@@ -63,17 +63,22 @@ ReadSession::Verdict ReadSession::Check(uint64_t key_hash, const state::Record& 
     const uint64_t newest = versions.dots.empty() ? record.version : 0;
     return std::max(versions.settled, newest) >= floor_ ? Verdict::kCurrent : Verdict::kUnknown;
   }
-  const Seen& seen = found->second;
-  // With `settled`, a replica that has purged a tombstone is not behind.
-  bool current = false;
-  if (versions.dots.empty()) {
-    current = std::max(versions.settled, record.version) >= seen.stamp;
-  } else {
-    current = std::all_of(seen.dots.begin(), seen.dots.end(), [&](const state::Dot& dot) {
-      return dot.counter <= versions.settled || Includes(versions.dots, dot);
-    });
-  }
-  return current ? Verdict::kCurrent : Verdict::kBehind;
+  return found->second.IsIn(record) ? Verdict::kCurrent : Verdict::kBehind;
+}
+
+// With `settled`, a replica that has purged a tombstone is not behind.
+bool ReadSession::Seen::IsIn(const state::Record& record) const {
+  const state::Versions& versions = VersionsOf(record);
+  if (versions.dots.empty()) return std::max(versions.settled, record.version) >= stamp;
+  return std::all_of(dots.begin(), dots.end(), [&](const state::Dot& dot) {
+    return dot.counter <= versions.settled || Includes(versions.dots, dot);
+  });
+}
+
+ReadSession::Seen ReadSession::SeenOf(uint64_t key_hash) const {
+  const MutexLock lock(mutex_);
+  const auto found = keys_.find(key_hash);
+  return found == keys_.end() ? Seen() : found->second;
 }
 
 void ReadSession::Note(uint64_t key_hash, uint64_t stamp, const std::vector<state::Dot>& dots) {

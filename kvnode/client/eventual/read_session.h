@@ -48,7 +48,16 @@ class ReadSession {
     kBehind,   // it lacks a version that the session has seen
     kUnknown,  // the session may have seen the key, but has dropped it
   };
+  // What the session has seen of one key.
+  struct Seen {
+    uint64_t stamp = 0;
+    std::vector<state::Dot> dots = {};
+
+    bool IsIn(const state::Record& record) const;
+  };
   Verdict Check(uint64_t key_hash, const state::Record& record) const;
+  // Empty if it does not know the key.
+  Seen SeenOf(uint64_t key_hash) const;
 
   void NoteRead(uint64_t key_hash, const state::Record& record);
   void NoteWrite(uint64_t key_hash, const state::Written& written, bool at_level_one);
@@ -65,10 +74,6 @@ class ReadSession {
   Status Merge(std::string_view token);
 
  private:
-  struct Seen {
-    uint64_t stamp = 0;
-    std::vector<state::Dot> dots = {};
-  };
   void Note(uint64_t key_hash, uint64_t stamp, const std::vector<state::Dot>& dots)
       REQUIRES(mutex_);
 

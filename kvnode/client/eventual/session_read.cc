@@ -10,10 +10,8 @@
 namespace metaring::client {
 namespace {
 
-// Other answers also look behind a session that has seen a tombstone which is purged now.
-bool IsLwwVersionBefore(const std::optional<state::Record>& record, uint64_t stamp) {
-  return record && record->version != 0 && record->version < stamp &&
-         (!record->versions || record->versions->dots.empty());
+bool IsLwwVersion(const state::Record& record) {
+  return record.version != 0 && (!record.versions || record.versions->dots.empty());
 }
 
 // Its steps follow each other, so its members need no lock.
@@ -22,12 +20,13 @@ class SessionRead final : public CallChain, public std::enable_shared_from_this<
   using Answers = std::vector<std::optional<state::Record>>;
 
   SessionRead(std::shared_ptr<ReadSession> session, KeyspaceId keyspace, std::vector<Bytes> keys,
-              ReadAtLevel read, RecordsDone done)
+              ReadAtLevel read, RecordsDone done, Purges purges)
       : session_(std::move(session)),
         keyspace_(keyspace),
         keys_(std::move(keys)),
         read_(std::move(read)),
         done_(std::move(done)),
+        purges_(purges),
         answers_(keys_.size()),
         pending_(keys_.size()) {
     std::iota(pending_.begin(), pending_.end(), size_t{0});
@@ -39,7 +38,7 @@ class SessionRead final : public CallChain, public std::enable_shared_from_this<
     for (const size_t i : pending_) {
       keys.push_back(keys_[i]);
       if (level == Consistency::kAll)
-        seen_before_.push_back(session_->StampOf(KeyHash(keyspace_, keys_[i])));
+        seen_before_.push_back(session_->SeenOf(KeyHash(keyspace_, keys_[i])));
     }
     Add(read_(std::move(keys), level, [self = shared_from_this(), level](Result<Answers> answers) {
       if (answers) return self->Answered(level, *std::move(answers));
@@ -54,15 +53,14 @@ class SessionRead final : public CallChain, public std::enable_shared_from_this<
     for (size_t n = 0; n < asked.size(); ++n) {
       const size_t i = asked[n];
       answers_[i] = std::move(answers[n]);
-      const uint64_t hash = KeyHash(keyspace_, keys_[i]);
-      const ReadSession::Verdict verdict =
-          answers_[i] ? session_->Check(hash, *answers_[i]) : session_->Check(hash, {});
+      const state::Record absent;
+      const state::Record& record = answers_[i] ? *answers_[i] : absent;
       if (level == Consistency::kAll) {
-        if (verdict != ReadSession::Verdict::kBehind ||
-            !IsLwwVersionBefore(answers_[i], seen_before_[n]))
-          continue;
-        return done_(Fail(BehindSession({ErrorCode::kUnavailable, "all have an older one"})));
+        const bool is_conclusive = purges_ == Purges::kReported || IsLwwVersion(record);
+        if (!is_conclusive || seen_before_[n].IsIn(record)) continue;
+        return done_(Fail(BehindSession({ErrorCode::kUnavailable, "no current replica has it"})));
       }
+      const ReadSession::Verdict verdict = session_->Check(KeyHash(keyspace_, keys_[i]), record);
       if (verdict != ReadSession::Verdict::kCurrent) pending_.push_back(i);
       if (verdict == ReadSession::Verdict::kBehind) quorum_suffices_ = false;
     }
@@ -89,11 +87,12 @@ class SessionRead final : public CallChain, public std::enable_shared_from_this<
   const std::vector<Bytes> keys_;
   const ReadAtLevel read_;
   const RecordsDone done_;
+  const Purges purges_;
 
   Answers answers_;
   std::vector<size_t> pending_;  // indexes of the keys without an accepted answer
-  // Their stamps when they were read at `all`. Other threads can advance the session meanwhile.
-  std::vector<uint64_t> seen_before_;
+  // From before they were read at `all`. Other threads can advance the session meanwhile.
+  std::vector<ReadSession::Seen> seen_before_;
   bool raised_ = false;
   // The session has dropped all pending keys, and a quorum, which has all its writes, has answered.
   bool quorum_suffices_ = false;
@@ -104,9 +103,9 @@ class SessionRead final : public CallChain, public std::enable_shared_from_this<
 std::shared_ptr<fiber::Cancellable> ReadInSession(std::shared_ptr<ReadSession> session,
                                                   KeyspaceId keyspace, std::vector<Bytes> keys,
                                                   Consistency level, ReadAtLevel read,
-                                                  RecordsDone done) {
+                                                  RecordsDone done, Purges purges) {
   auto steps = std::make_shared<SessionRead>(std::move(session), keyspace, std::move(keys),
-                                             std::move(read), std::move(done));
+                                             std::move(read), std::move(done), purges);
   steps->ReadAt(level);
   return steps;
 }

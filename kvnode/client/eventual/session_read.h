@@ -21,11 +21,16 @@ using RecordsDone = std::function<void(Result<std::vector<std::optional<state::R
 using ReadAtLevel = std::function<std::shared_ptr<fiber::Cancellable>(
     std::vector<Bytes> keys, Consistency level, RecordsDone done)>;
 
+// Nodes before 0.3.0 do not report purged tombstones. Their answer about a deleted key looks like
+// one that lacks a write.
+enum class Purges : bool { kUnreported, kReported };
+
 // `done` is called once. kUnavailable if the reachable replicas are behind the session.
 std::shared_ptr<fiber::Cancellable> ReadInSession(std::shared_ptr<ReadSession> session,
                                                   KeyspaceId keyspace, std::vector<Bytes> keys,
                                                   Consistency level, ReadAtLevel read,
-                                                  RecordsDone done);
+                                                  RecordsDone done,
+                                                  Purges purges = Purges::kReported);
 
 // The error of a read whose level a session had to raise, from the error of that level.
 Error BehindSession(Error unmet);

@@ -13,6 +13,7 @@
 #include "kvnode/client/remote/slot_multi_get.h"
 #include "kvnode/client/remote/slot_scan.h"
 #include "kvnode/client/wire/withheld.h"
+#include "kvnode/placement/cluster_version.h"
 
 namespace metaring::client {
 namespace {
@@ -25,6 +26,16 @@ Bytes CacheKeyOf(Consistency level, ByteView key) {
 
 bool HasValue(const std::optional<Record>& record) {
   return record && !(record->versions && record->versions->deleted);
+}
+
+Purges PurgesOf(RemoteCluster& cluster) {
+  uint32_t version = 0;
+  if (const auto routes = cluster.router().routes()) {
+    version = routes->map.version;
+  } else if (const std::optional<NodeHello> hello = cluster.nodes().hello()) {
+    version = hello->cluster_version_max;  // the map is on its way
+  }
+  return version >= placement::kClusterVersion3 ? Purges::kReported : Purges::kUnreported;
 }
 
 template <typename T>
@@ -140,7 +151,7 @@ EventualKv::Handle EventualKv::ScanAt(ScanRequest request, Consistency level, Ti
 EventualKv::Handle EventualKv::Read(Bytes key, const EventualOptions& options, TimePoint deadline,
                                     Callback<MaybeRecord> done) {
   if (!options.session) return GetAt(std::move(key), LevelOf(options), deadline, std::move(done));
-  // A session takes the answer of all replicas unchecked, so that answer must not be a cached one.
+  // The answer of all replicas is final, so it must not be a cached one.
   const auto read = [self = shared_from_this(), deadline](std::vector<Bytes> keys,
                                                           Consistency level, RecordsDone ended) {
     if (level == Consistency::kAll) {
@@ -154,11 +165,13 @@ EventualKv::Handle EventualKv::Read(Bytes key, const EventualOptions& options, T
                          then(std::move(one));
                        });
   };
-  return ReadInSession(options.session, keyspace_.id, {std::move(key)}, LevelOf(options), read,
-                       [done = std::move(done)](Result<MaybeRecords> records) {
-                         if (!records) return done(Fail(std::move(records).error()));
-                         done(std::move(records->front()));
-                       });
+  return ReadInSession(
+      options.session, keyspace_.id, {std::move(key)}, LevelOf(options), read,
+      [done = std::move(done)](Result<MaybeRecords> records) {
+        if (!records) return done(Fail(std::move(records).error()));
+        done(std::move(records->front()));
+      },
+      PurgesOf(cluster_));
 }
 
 EventualKv::Handle EventualKv::Get(Bytes key, const EventualOptions& options, TimePoint deadline,
@@ -190,7 +203,7 @@ EventualKv::Handle EventualKv::MultiGet(std::vector<Bytes> keys, const EventualO
     return self->MultiGetAt(std::move(some), level, deadline, std::move(ended));
   };
   return ReadInSession(options.session, keyspace_.id, std::move(keys), first, read,
-                       std::move(finish));
+                       std::move(finish), PurgesOf(cluster_));
 }
 
 EventualKv::Handle EventualKv::Scan(ScanRequest request, const EventualOptions& options,

@@ -243,6 +243,16 @@ void PurgeKey(World& world, NodeId via, const Bytes& key) {
   ASSERT_TRUE(world.RunUntil([&world] { return world.Totals().records == 0; }));
 }
 
+TEST(EventualRepair, AReadOfAllReplicasReportsAPurgedTombstoneAsSettled) {
+  for (const auto conflict : {placement::Conflict::kLww, placement::Conflict::kSiblings}) {
+    World world({.conflict = conflict});
+    ASSERT_TRUE(world.Put(kWriter, "k", "value", Level::kAll));
+    const uint64_t stamp = world.Delete(kWriter, "k", Level::kAll).value().stamp;
+    ASSERT_TRUE(world.RunUntil([&world] { return world.Totals().records == 0; }));
+    EXPECT_GE(world.Get(kWriter, "k", Level::kAll).value().versions->settled, stamp);
+  }
+}
+
 TEST(EventualRepair, AnOldCopyOfAStoreStopsBeforeItSpreadsDeletedKeys) {
   for (const auto conflict : {placement::Conflict::kLww, placement::Conflict::kSiblings}) {
     for (const size_t index : {0, 2}) {  // the replica that purges, and another

@@ -126,6 +126,26 @@ TEST(SessionRead, FailsIfAllReplicasHaveAnOlderVersion) {
       session, {{Consistency::kOne, 5}, {Consistency::kQuorum, 5}, {Consistency::kAll, 5}}));
 }
 
+TEST(SessionRead, FailsIfNoReplicaHasTheKeyUnlessAPurgeCouldExplainIt) {
+  const auto succeeds = [](uint64_t settled, Purges purges) {
+    const auto session = std::make_shared<ReadSession>();
+    session->NoteWrite(KeyHash(KeyspaceId(1), "k"), {.stamp = 6}, true);
+    const auto read = [&](const std::vector<Bytes>& /*keys*/, Consistency /*level*/,
+                          const RecordsDone& done) -> std::shared_ptr<fiber::Cancellable> {
+      done(std::vector<std::optional<state::Record>>{Stamped(0, {.settled = settled})});
+      return nullptr;
+    };
+    bool has_succeeded = false;
+    ReadInSession(
+        session, KeyspaceId(1), {"k"}, Consistency::kOne, read,
+        [&](const auto& records) { has_succeeded = records.has_value(); }, purges);
+    return has_succeeded;
+  };
+  EXPECT_FALSE(succeeds(5, Purges::kReported));
+  EXPECT_TRUE(succeeds(6, Purges::kReported));
+  EXPECT_TRUE(succeeds(5, Purges::kUnreported));
+}
+
 TEST(SessionRead, AVersionThatAnotherThreadSeesDuringAReadDoesNotFailIt) {
   const auto session = std::make_shared<ReadSession>();
   const auto read = [&](const std::vector<Bytes>& /*keys*/, Consistency /*level*/,

@@ -170,7 +170,7 @@ class EventualCall:
         pending, level, quorum_suffices = list(range(len(keys))), self._level, False
         while pending:
             # Other threads can advance the session during the read.
-            seen = {at: session.stamp_of(hashes[at]) for at in pending}
+            seen = {at: session.seen_of(hashes[at]) for at in pending if level is Consistency.ALL}
             try:
                 found = self._read_at([keys[at] for at in pending], level)
             except Unavailable as error:
@@ -181,12 +181,11 @@ class EventualCall:
                 raise _behind_session(error) from None
             for at, answer in zip(pending, found):
                 answers[at] = answer
-            verdicts = {at: session.check(hashes[at], _state_of(answers[at])) for at in pending}
             if level is Consistency.ALL:
-                if any(verdicts[at] is Verdict.BEHIND and _is_lww_version(_state_of(answers[at]))
-                       and _state_of(answers[at]).version < seen[at] for at in pending):
-                    raise _behind_session(Unavailable('all have an older one'))
+                self._refuse_behind([state for at in pending
+                                     if not seen[at].is_in(state := _state_of(answers[at]))])
                 break
+            verdicts = {at: session.check(hashes[at], _state_of(answers[at])) for at in pending}
             pending = [at for at in pending if verdicts[at] is not Verdict.CURRENT]
             quorum_suffices = (level is Consistency.QUORUM and not session.is_weak()
                                and Verdict.BEHIND not in verdicts.values())
@@ -194,6 +193,17 @@ class EventualCall:
         for hashed, answer in zip(hashes, answers):
             session.note_read(hashed, _state_of(answer))
         return answers
+
+    def _refuse_behind(self, behind: list[Any]) -> None:
+        """For answers of all replicas that lack something which the session has seen."""
+        if behind and (any(map(_is_lww_version, behind)) or self._reports_purges()):
+            raise _behind_session(Unavailable('no current replica has it'))
+
+    def _reports_purges(self) -> bool:
+        """From nodes before 0.3.0, a purged tombstone looks like a missing write."""
+        reply = self._caller.eventual.nodes.call('hello', ttypes.HelloRequest(), Repeatable.ALWAYS,
+                                                 self._left())
+        return (reply.cluster_version or 1) >= 3
 
     def _scan_at(self, request: Any, scan: Scan, level: Consistency) -> tuple[list[Any], bool]:
         request.target = self._target(level)
@@ -237,7 +247,6 @@ def _state_of(answer: Any) -> Any:
 
 
 def _is_lww_version(record: Any) -> bool:
-    """Other answers also look behind a session that has seen a tombstone which is purged now."""
     return bool(record.version) and not record.dots
 
 

@@ -37,6 +37,14 @@ class _Seen:
     stamp: int = 1
     dots: Dots = dataclasses.field(default_factory=dict)
 
+    def is_in(self, record: Any) -> bool:
+        """With `settled`, a replica that has purged a tombstone is not behind."""
+        dots, settled = _dots_of(record.dots), record.settled or 0
+        if not dots:
+            return max(settled, record.version or 0) >= self.stamp
+        return all(max(dots.get(actor, 0), settled) >= counter
+                   for actor, counter in self.dots.items())
+
 
 def key_hash(keyspace_id: int, key: bytes) -> int:
     digest: int = xxhash.xxh3_64_intdigest(key, seed=keyspace_id)
@@ -112,21 +120,21 @@ class Session:
             seen = self._keys.get(hashed)
             return self._floor if seen is None else seen.stamp
 
-    def check(self, hashed: int, record: Any) -> Verdict:
-        dots, settled, version = _dots_of(record.dots), record.settled or 0, record.version or 0
+    def seen_of(self, hashed: int) -> _Seen:
+        """A copy, which is empty if the session does not know the key."""
         with self._lock:
             seen = self._keys.get(hashed)
-            if seen is None:
-                # Among siblings, a newer value does not imply that an older one has arrived.
-                known = max(settled, 0 if dots else version) >= self._floor
-                return Verdict.CURRENT if known else Verdict.UNKNOWN
-            if dots:
-                # With `settled`, a replica that has purged a tombstone is not behind.
-                current = all(max(dots.get(actor, 0), settled) >= counter
-                              for actor, counter in seen.dots.items())
-            else:
-                current = max(settled, version) >= seen.stamp
-            return Verdict.CURRENT if current else Verdict.BEHIND
+            return _Seen(0) if seen is None else _Seen(seen.stamp, dict(seen.dots))
+
+    def check(self, hashed: int, record: Any) -> Verdict:
+        with self._lock:
+            seen = self._keys.get(hashed)
+            if seen is not None:
+                return Verdict.CURRENT if seen.is_in(record) else Verdict.BEHIND
+            # Among siblings, a newer value does not imply that an older one has arrived.
+            newest = 0 if record.dots else record.version or 0
+            known = max(record.settled or 0, newest) >= self._floor
+            return Verdict.CURRENT if known else Verdict.UNKNOWN
 
     def note_read(self, hashed: int, record: Any) -> None:
         if record.version or record.dots:
