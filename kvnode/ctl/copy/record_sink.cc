@@ -21,19 +21,42 @@ bool IsClientKey(ByteView key) {
          fusefs::keys::ParseSession(key) || fusefs::keys::ParseExpiredSession(key);
 }
 
+Status RecordSink::SkipExisting(std::vector<client::Op>& puts) const {
+  std::vector<client::Op> missing;
+  for (std::span<client::Op> rest(puts); !rest.empty();) {
+    std::vector<Bytes> keys;
+    for (const client::Op& put : rest) keys.push_back(put.key);
+    auto stored = target_.kv->MultiGet(keys);
+    // Increments and clients may have made the values larger.
+    while (!stored && stored.error().code == ErrorCode::kTooBig && keys.size() > 1) {
+      keys.resize(keys.size() / 2);
+      stored = target_.kv->MultiGet(keys);
+    }
+    RETURN_IF_ERROR(stored);
+    for (size_t i = 0; i < keys.size(); ++i) {
+      if (!(*stored)[i]) missing.push_back(std::move(rest[i]));
+    }
+    rest = rest.subspan(keys.size());
+  }
+  puts = std::move(missing);
+  return {};
+}
+
 Status RecordSink::Write(client::Transaction& transaction, Existing existing) const {
   std::vector<client::Op>& ops = transaction.then_ops;
-  std::vector<client::Compare>& compares = transaction.compares;
-  for (size_t i = 0; existing == Existing::kKept && i < ops.size(); ++i) {
-    compares.emplace_back().kind = client::Compare::Kind::kAbsent;
-    compares.back().key = ops[i].key;
-  }
+  const bool keeps = existing == Existing::kKept;
+  if (keeps && sink_ == Sink::kResumed) RETURN_IF_ERROR(SkipExisting(ops));
   while (!ops.empty()) {
+    transaction.compares.resize(keeps ? ops.size() : 0);
+    for (size_t i = 0; i < transaction.compares.size(); ++i) {
+      transaction.compares[i].kind = client::Compare::Kind::kAbsent;
+      transaction.compares[i].key = ops[i].key;
+    }
     ASSIGN_OR_RETURN(const client::TransactReply reply, target_.kv->Transact(transaction));
     if (reply.succeeded) break;
-    const auto written = static_cast<std::ptrdiff_t>(reply.failed_compare);
-    ops.erase(ops.begin() + written);
-    compares.erase(compares.begin() + written);
+    // The loop ends even if a stale read does not show that key.
+    ops.erase(ops.begin() + static_cast<std::ptrdiff_t>(reply.failed_compare));
+    RETURN_IF_ERROR(SkipExisting(ops));
   }
   transaction = {};
   return {};
@@ -77,35 +100,9 @@ std::vector<RecordSink::PlacedItem> RecordSink::Place(std::vector<client::ScanIt
   return placed;
 }
 
-Status RecordSink::WriteMissing(std::span<PlacedItem> placed) const {
-  while (!placed.empty()) {
-    std::vector<Bytes> keys;
-    size_t bytes = 0;
-    for (const PlacedItem& each : placed.first(std::min(placed.size(), kSinkItemsMax))) {
-      bytes += each.item.key.size() + each.item.record.value.size();
-      if (bytes > kSinkBytesMax && !keys.empty()) break;
-      keys.push_back(each.item.key);
-    }
-    auto stored = target_.kv->MultiGet(keys);
-    // Increments may have made the values larger.
-    while (!stored && stored.error().code == ErrorCode::kTooBig && keys.size() > 1) {
-      keys.resize(keys.size() / 2);
-      stored = target_.kv->MultiGet(keys);
-    }
-    RETURN_IF_ERROR(stored);
-    std::vector<PlacedItem> missing;
-    for (size_t i = 0; i < keys.size(); ++i) {
-      if (!(*stored)[i]) missing.push_back(std::move(placed[i]));
-    }
-    RETURN_IF_ERROR(WriteAll(missing, Existing::kKept));
-    placed = placed.subspan(keys.size());
-  }
-  return {};
-}
-
 Status RecordSink::Add(std::vector<client::ScanItem> items) {
   std::vector<PlacedItem> placed = Place(std::move(items));
-  return sink_ == Sink::kResumed ? WriteMissing(placed) : WriteAll(placed, Existing::kKept);
+  return WriteAll(placed, Existing::kKept);
 }
 
 Status RecordSink::Change(std::vector<client::KeyVersion> changes) {

@@ -60,9 +60,9 @@ class RecordSink {
   enum class Existing : bool { kKept, kReplaced };
 
   std::vector<PlacedItem> Place(std::vector<client::ScanItem> items);
-  // Both move the items out.
+  // Moves the items out.
   Status WriteAll(std::span<PlacedItem> placed, Existing existing) const;
-  Status WriteMissing(std::span<PlacedItem> placed) const;
+  Status SkipExisting(std::vector<client::Op>& puts) const;
   Status Write(client::Transaction& transaction, Existing existing) const;
   Status WriteLarge(client::ScanItem item, Existing existing) const;
 
