@@ -27,6 +27,28 @@ void MergeScanned(ScanResult& scan, ReadReply& reply) {
   }
 }
 
+size_t ValueBytesOf(const ReadReply& reply) {
+  size_t bytes = 0;
+  for (const KeyedRecord& each : reply.scanned) bytes += each.record.ValueBytes();
+  for (const SlotAnswer& answer : reply.slots) {
+    for (const quorum::Record& record : answer.records) bytes += record.ValueBytes();
+  }
+  return bytes;
+}
+
+// The other replies will be as large as this one, and as slow to read as the local one. Asking
+// again too soon would multiply that work.
+void AllowForOthers(const Context& context, Timer& timer, const ReadReply& reply,
+                    int64_t local_ms) {
+  constexpr size_t kLargeReplyBytes = 1 << 20;
+  constexpr int64_t kSlowerPeerFactor = 8;
+  if (const size_t bytes = ValueBytesOf(reply); bytes >= kLargeReplyBytes)
+    timer = Timer(context, bytes);
+  // A lost request must still be resent before the deadline.
+  timer.SlowDown(context.NowMillis(),
+                 std::min(kSlowerPeerFactor * local_ms, context.RequestTimeoutMillis() / 2));
+}
+
 // Whether a purge could explain that the record lacks a write. A session must tell that from a
 // write that only a former replica has. An lww version is always newer than the purged ones.
 bool MayFollowPurge(const quorum::Record& record) {
@@ -131,10 +153,13 @@ void Reads::Ask(uint64_t id, Request& request) {
     }
     request.calls.push_back(context_.exchange.Call<ReadReply>(
         node, std::move(message), 0, context_.RequestTimeoutMillis(),
-        [this, id, asked = node, indexes = std::move(parts)](ReadReply* reply) {
-          if (reply != nullptr && reply->slots.size() == indexes.size()) {
-            OnReply(id, asked, indexes, *reply);
-          }
+        [this, id, asked = node, indexes = std::move(parts),
+         sent_ms = context_.NowMillis()](ReadReply* reply) {
+          if (reply == nullptr || reply->slots.size() != indexes.size()) return;
+          if (Request& read = requests_.at(id); !read.answered)
+            AllowForOthers(context_, read.timer, *reply,
+                           asked == context_.self ? context_.NowMillis() - sent_ms : 0);
+          OnReply(id, asked, indexes, *reply);
         }));
   }
 }

@@ -138,6 +138,12 @@ bool Timer::TakeResend(int64_t now) {
   return true;
 }
 
+void Timer::SlowDown(int64_t now, int64_t interval) {
+  if (interval <= interval_) return;
+  interval_ = interval;
+  resend_at_ = now + interval_;
+}
+
 void Timer::Hurry(int64_t now) {
   resend_at_ = std::min(resend_at_, now + kPollIntervalMillis);
   interval_ = std::max(interval_ / 2, kPollIntervalMillis);

@@ -68,6 +68,8 @@ class Timer {
   bool TakeResend(int64_t now);
   // Makes the next resend due at the next tick or so.
   void Hurry(int64_t now);
+  // Lengthens the time between resends to at least `interval`, starting now.
+  void SlowDown(int64_t now, int64_t interval);
   void ExpireAt(int64_t deadline) { deadline_ = deadline; }
 
  private:

@@ -455,5 +455,17 @@ TEST(EventualRequests, AWriteThatLosesToAFutureStampIsNotAcknowledged) {
   EXPECT_EQ(CodeOf(world.Write(kFirst, retry)), "unknown_outcome");
 }
 
+TEST(EventualRequests, ASlowLargeReplyIsNotRequestedAgain) {
+  constexpr size_t kValueBytes = 4 << 20;
+  World world({});
+  ASSERT_TRUE(world.Put(NodeId(1), "k", Bytes(kValueBytes, 'v'), Level::kAll));
+  world.Run(2'000);
+  world.route = [&world](NodeId, NodeId) { return world.setup().options.resend_ms; };
+  const uint64_t before = world.bytes_sent();
+  ASSERT_TRUE(world.Get(NodeId(1), "k", Level::kAll));
+  world.Run(2'000);
+  EXPECT_EQ((world.bytes_sent() - before) / kValueBytes, 2U);
+}
+
 }  // namespace
 }  // namespace metaring::sim::eventual_world
