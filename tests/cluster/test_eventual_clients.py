@@ -420,11 +420,13 @@ class Faults(ClientsTest):
         self.nodes[0].start()
         self.nodes[2].start()
         for key in 'large', 'many':
-            wait_until(lambda: b'"agree":true' in self.kvctl(
-                'ring', 'sib', key, '-o', 'json', status=None).replace(b' ', b''), 'they agree')
+            wait_until(lambda: self.all_replicas_agree('sib', key), 'they agree')
         self.cluster.await_whole()
         self.check_all(self.check_withheld)
-        file = self.directory / 'sib.backup'
+        file, patient = self.directory / 'sib.backup', self.directory / 'patient.toml'
+        # Under ThreadSanitizer, each pass over 16 MiB takes a node over a second.
+        patient.write_text('deadline_ms = 120000\n')
+        self.environment.update(METARING_CONFIG=str(patient))
         for command in ('get', 'sib', 'large'), ('scan', 'sib'):
             self.kvctl(*command, status=1)
             self.assertIn('2 concurrent values, which exceed 16 MiB', self.said)
@@ -445,6 +447,11 @@ class Faults(ClientsTest):
         self.assertTrue(sorted(restored) == [value.encode() for value in large.values()])
         self.assertCountEqual(self.admin.keyspace('copy', consistency='all')
                               .get_siblings('many').values, many)
+
+    def all_replicas_agree(self, name, key):
+        """The field `agree` covers only the replicas that have answered."""
+        said = self.kvctl('ring', name, key, '-o', 'json', status=None).replace(b' ', b'')
+        return b'"agree":true' in said and b'"answers":false' not in said
 
     def check_withheld(self, language):
         keyspace = self.client(language).keyspace('sib', merge=joined)
