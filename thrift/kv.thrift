@@ -171,7 +171,7 @@ struct Record {
   100: optional list<Sibling> others
   101: optional binary context   // siblings: a write with it replaces all of these values; opaque
   102: optional list<Dot> dots   // siblings: the version vector
-  // Eventual: the replicas that answered hold every write of the key up to this stamp; absent: 0.
+  // Eventual: the replicas read hold, or purged, all writes of the key up to this stamp; absent: 0.
   103: optional i64 settled
   200: optional i64 expires_at_ms  // wall clock, in ms since 1970; absent: the key does not expire
   201: optional i64 ttl_ms         // with expires_at_ms: the time left, by the node's clock

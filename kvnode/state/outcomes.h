@@ -4,9 +4,9 @@
 // the first outcome instead of being applied again. One bounded record for each (slot, client),
 // written in the same transaction as the data.
 //
-// It is pruned by the client's lowest outstanding sequence and, whole, 15 minutes of log time after
-// the client's last write; clients stop retrying after 5 minutes. A request that was pruned is
-// answered kUnknownOutcome and never applied.
+// Outcomes below the client's lowest outstanding sequence are pruned; a retry of one is answered
+// kUnknownOutcome. The whole record goes 15 minutes of log time after the client's last write, and
+// a later retry would be applied again. Clients stop retrying after 5 minutes.
 //
 //   outcomes = log_time(i64 LE) floor(varint) count(varint) outcome*
 //   outcome  = sequence(varint) succeeded(u8) version(varint) failed_compare(varint)
