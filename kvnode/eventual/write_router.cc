@@ -235,7 +235,8 @@ void WriteRouter::OnForwardReply(NodeId node, Routed routed, ForwardReply* reply
     (reply->misdirected ? routed.misdirected : routed.full).push_back(node);
     return Route(std::move(routed));
   }
-  if (reply->error_message == kDamagedSiblings) {
+  // A coordinator reports damage only before it has applied the write.
+  if (reply->error_code == static_cast<uint8_t>(ErrorCode::kCorrupt)) {
     if (routed.is_located) return routed.done(Fail(UnsafeRetry("its record is damaged")));
     routed.damaged.push_back(node);
     return Route(std::move(routed));
