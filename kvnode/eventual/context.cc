@@ -155,8 +155,7 @@ CallId Context::Push(NodeId peer, Scope scope, std::vector<KeyedRecord> records,
   head.generation = replica.generation;  // also of a slot that this node is handing over
   head.purged = replica.purged;
   return exchange.Call<SlotReply>(peer, StoreRequest{head, std::move(records)},
-                                  wait_for_disk ? replica.written : 0,
-                                  Allowing(RequestTimeoutMillis(), bytes),
+                                  wait_for_disk ? replica.written : 0, TimeoutMillisFor(bytes),
                                   [this, scope, callback = std::move(done)](SlotReply* reply) {
                                     if (reply == nullptr) return callback(nullptr);
                                     Adopt(scope, *reply);

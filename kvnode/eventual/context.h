@@ -53,7 +53,12 @@ struct Context {
   }
   // Whether a former replica may still hold a copy of the slot.
   bool MayHaveStrays(Scope scope) const { return !no_strays_since && layout->MayHaveStrays(scope); }
-  // The time to allow for a message that carries `bytes`.
+  // When a request that carries `bytes` fails although its peers are reachable. This allows for
+  // 512 KB/s, because a retry over a slow link or on a slow node would start from the beginning.
+  int64_t TimeoutMillisFor(size_t bytes) const {
+    return RequestTimeoutMillis() + static_cast<int64_t>(bytes >> 9);
+  }
+  // The time in which a message that carries `bytes` is usually answered, at 4 MB/s.
   static int64_t Allowing(int64_t millis, size_t bytes) {
     return millis + static_cast<int64_t>(bytes >> 12);
   }

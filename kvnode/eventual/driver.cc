@@ -95,10 +95,12 @@ struct Driver::Impl {
   int64_t next_tick_ms = 0;
   int64_t next_publish_ms = 0;
   uint64_t published_losses = 0;
+  bool drops_reads = false;  // while a late packet is being handled
 };
 
 void Driver::Impl::Handle(Caller caller, Message& message) {
   if (const auto* notice = std::get_if<RollbackNotice>(&message)) return rollback.Receive(*notice);
+  if (drops_reads && std::holds_alternative<ReadRequest>(message)) return;
   if (rollback.is_waiting() && !std::holds_alternative<CensusRequest>(message)) {
     if (rollback.deferred() >= context.options.requests_max) return;
     return rollback.Defer(
@@ -293,10 +295,12 @@ void Driver::SetMap(std::shared_ptr<const placement::ClusterMap> map) {
   }
 }
 
-void Driver::Receive(NodeId from, ByteView packet) {
+void Driver::Receive(NodeId from, ByteView packet, int64_t queued_ms) {
   Context& context = impl_->context;
   if (!context.layout || !context.layout->members().contains(from)) return;
+  impl_->drops_reads = queued_ms > context.RequestTimeoutMillis();
   context.exchange.Receive(from, packet);
+  impl_->drops_reads = false;
   impl_->CommitIfLarge();
 }
 

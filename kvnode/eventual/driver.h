@@ -38,8 +38,9 @@ class Driver {
   // that a restart never goes back to an older one. After a disk was replaced, it must be a map
   // that knows the new directory (ClusterNode::directory_since). Older maps are ignored.
   void SetMap(std::shared_ptr<const placement::ClusterMap> map);
-  // `from` is authenticated. Packets of removed or unknown nodes are dropped.
-  void Receive(NodeId from, ByteView packet);
+  // `from` is authenticated. Packets of removed or unknown nodes are dropped. So are reads that
+  // were queued for longer than a request's timeout: serving them would make the next ones late.
+  void Receive(NodeId from, ByteView packet, int64_t queued_ms = 0);
 
   // A get or multi_get: one record for each key, each with Record::versions. A key without a value
   // has Versions::deleted.

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "kvnode/eventual/exchange.h"
 
+#include <algorithm>
+
 #include "kvnode/base/plant.h"
 
 namespace metaring::eventual {
@@ -9,6 +11,7 @@ namespace {
 constexpr size_t kPacketBytesWanted = 1 << 20;
 constexpr size_t kPartBytes = kPacketBytesMax - 64;
 constexpr size_t kAssemblyBytesMax = size_t{2} << 30;  // 100 replicas, each with a full sibling
+constexpr size_t kReservedPartsMax = 10;
 constexpr int64_t kAssemblyTimeoutNanos = 30'000'000'000;
 
 }  // namespace
@@ -129,7 +132,11 @@ void Exchange::ReceivePart(NodeId from, ByteView part) {
     return;
   }
   Assembly& assembly = assemblies_[from];
-  if (offset == 0) assembly = {.id = id};
+  if (offset == 0) {
+    assembly = {.id = id};
+    // The total is only the sender's claim, so the size of the first part bounds the reservation.
+    assembly.bytes.reserve(std::min<uint64_t>(total, kReservedPartsMax * part.size()));
+  }
   if (assembly.id != id || assembly.bytes.size() != offset) return;  // a part was lost
   assembly.deadline_nanos = clock_.MonotonicNanos() + kAssemblyTimeoutNanos;
   assembly.bytes.append(reader.rest());

@@ -142,6 +142,8 @@ void Reads::Ask(uint64_t id, Request& request) {
       }
     }
   }
+  // A large reply extends the read's timer, and the other calls must last as long.
+  const int64_t timeout_ms = context_.TimeoutMillisFor(2 * state::kReadBytesMax);
   for (auto& [node, parts] : parts_by_node) {
     ReadRequest message = request.range;
     for (const size_t i : parts) {
@@ -152,7 +154,7 @@ void Reads::Ask(uint64_t id, Request& request) {
       for (const size_t key : request.parts[i].keys) read.keys.push_back(request.keys[key]);
     }
     request.calls.push_back(context_.exchange.Call<ReadReply>(
-        node, std::move(message), 0, context_.RequestTimeoutMillis(),
+        node, std::move(message), 0, timeout_ms,
         [this, id, asked = node, indexes = std::move(parts),
          sent_ms = context_.NowMillis()](ReadReply* reply) {
           if (reply == nullptr || reply->slots.size() != indexes.size()) return;

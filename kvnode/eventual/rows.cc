@@ -3,6 +3,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <optional>
 #include <utility>
 
@@ -10,6 +11,7 @@ namespace metaring::eventual {
 namespace {
 
 constexpr size_t kRowBytesMax = 8 << 20;
+constexpr uint64_t kReservedRowsMax = 4;
 constexpr ByteView kDamageMark = "eventual record";
 
 tl::unexpected<Error> DamagedRecord(ByteView key) {
@@ -50,7 +52,6 @@ Bytes TombstoneKey(Scope scope, ByteView key, quorum::Stamp stamp) {
 
 EncodedRecord EncodeRows(ByteView key, const quorum::Record& record) {
   Bytes whole;
-  whole.reserve(record.ValueBytes() + 32);
   quorum::AppendRecord(whole, record);
   EncodedRecord encoded{.digest = Xxh3(whole, Xxh3(key))};
   for (size_t at = kRowBytesMax; at < whole.size(); at += kRowBytesMax) {
@@ -74,6 +75,9 @@ Result<StoredRecord> DecodeRows(const store::View& view, Scope scope, ByteView k
   if (!header.ok()) return DamagedRecord(key);
   ByteView whole = header.rest();
   Bytes joined;
+  // The count is not verified yet, so it must not decide the size of an allocation alone.
+  if (continuations > 0)
+    joined.reserve((std::min(continuations, kReservedRowsMax) + 1) * kRowBytesMax);
   for (; stored.continuations < continuations; ++stored.continuations) {
     ASSIGN_OR_RETURN(const auto more, view.Get(ContinuationKey(scope, key, stored.continuations)));
     if (!more) return DamagedRecord(key);

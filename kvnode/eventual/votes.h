@@ -61,7 +61,7 @@ class Timer {
   Timer(const Context& context, size_t bytes)
       : interval_(Context::Allowing(context.options.resend_ms, bytes)),
         resend_at_(context.NowMillis() + interval_),
-        deadline_(context.NowMillis() + Context::Allowing(context.RequestTimeoutMillis(), bytes)) {}
+        deadline_(context.NowMillis() + context.TimeoutMillisFor(bytes)) {}
 
   bool HasExpired(int64_t now) const { return now >= deadline_; }
   // True once for each time that a resend is due.

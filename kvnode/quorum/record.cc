@@ -207,8 +207,11 @@ VersionVector ContextWithout(const Record& record, size_t first, size_t last) {
 }
 
 void AppendRecord(Bytes& out, const Record& record) {
-  record.seen.AppendTo(out);
   const History& history = record.history;
+  // Growing in steps would copy large values several times. The rest is room for small fields.
+  const size_t value_bytes = record.ValueBytes();
+  out.reserve(out.size() + value_bytes + value_bytes / 64 + 32);
+  record.seen.AppendTo(out);
   if (history.epoch != 0) {
     AppendVarint(out, kHistoryMark);
     AppendVarint(out, history.epoch);

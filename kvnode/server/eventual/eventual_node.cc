@@ -114,11 +114,12 @@ Status EventualNode::Receive(NodeId from, std::vector<Bytes> packets) {
     waiting_bytes_ -= bytes;
     return Fail(ErrorCode::kBusy, "this node's queue for eventual keyspaces is full");
   }
-  Post([this, from, bytes, taken = std::move(packets)] {
+  Post([this, from, bytes, arrived_ns = clock_.MonotonicNanos(), taken = std::move(packets)] {
     waiting_bytes_ -= bytes;
     links_->HeardFrom(from);
     if (!is_open_) return;
-    for (const Bytes& packet : taken) driver_->Receive(from, packet);
+    const int64_t queued_ms = (clock_.MonotonicNanos() - arrived_ns) / 1'000'000;
+    for (const Bytes& packet : taken) driver_->Receive(from, packet, queued_ms);
   });
   // Peers then count this node as down, and do not wait for it.
   const MutexLock lock(mutex_);

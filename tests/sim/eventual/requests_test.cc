@@ -467,5 +467,28 @@ TEST(EventualRequests, ASlowLargeReplyIsNotRequestedAgain) {
   EXPECT_EQ((world.bytes_sent() - before) / kValueBytes, 2U);
 }
 
+TEST(EventualRequests, OnlyLargeValuesMayTakeLongerThanTheTimeout) {
+  World world({});
+  ASSERT_TRUE(world.Put(NodeId(1), "small", "v", Level::kAll));
+  world.route = [&world](NodeId, NodeId) { return world.setup().options.request_timeout_ms; };
+  EXPECT_TRUE(world.Put(NodeId(1), "large", Bytes(4 << 20, 'v'), Level::kAll));
+  EXPECT_TRUE(world.Get(NodeId(1), "large", Level::kAll));
+  EXPECT_FALSE(world.Get(NodeId(1), "small", Level::kAll));
+}
+
+TEST(EventualRequests, ABackloggedReplicaSkipsLateReadsButKeepsWrites) {
+  constexpr size_t kValueBytes = 1 << 20;
+  World world({});
+  world.queued_ms = world.setup().options.request_timeout_ms + 1;
+  ASSERT_TRUE(world.Put(NodeId(1), "k", Bytes(kValueBytes, 'v'), Level::kAll));
+  world.Run(2'000);
+  const uint64_t before = world.bytes_sent();
+  EXPECT_FALSE(world.Get(NodeId(1), "k", Level::kAll));
+  EXPECT_LT(world.bytes_sent() - before, kValueBytes);
+  EXPECT_TRUE(world.Get(NodeId(2), "k", Level::kOne));
+  --world.queued_ms;
+  EXPECT_TRUE(world.Get(NodeId(1), "k", Level::kAll));
+}
+
 }  // namespace
 }  // namespace metaring::sim::eventual_world

@@ -267,7 +267,7 @@ void World::Transmit(NodeId from, NodeId to, Bytes packet) {
   if (!delay || cuts_.contains({from, to})) return;
   After(*delay, [this, from, to, bytes = std::move(packet)] {
     if (!node(to).is_up()) return;
-    node(to).driver().Receive(from, bytes);
+    node(to).driver().Receive(from, bytes, queued_ms);
     node(to).Wake();
   });
 }

@@ -136,6 +136,7 @@ class World {
   void Heal() { cuts_.clear(); }
   // Returns the delay of a packet, or nothing to drop it. Null: 2 ms for all.
   std::function<std::optional<int64_t>(NodeId from, NodeId to)> route;
+  int64_t queued_ms = 0;  // how long receivers are told that each packet has waited for them
 
   // The map. Nodes learn of an edit up to `map_delay_ms_max` later.
   void EditMap(const std::function<void(placement::ClusterMap&)>& edit);
