@@ -11,7 +11,7 @@ namespace {
 constexpr size_t kPacketBytesWanted = 1 << 20;
 constexpr size_t kPartBytes = kPacketBytesMax - 64;
 constexpr size_t kAssemblyBytesMax = size_t{2} << 30;  // 100 replicas, each with a full sibling
-constexpr size_t kReservedPartsMax = 10;
+constexpr size_t kReservedPartsMax = 32;
 constexpr int64_t kAssemblyTimeoutNanos = 30'000'000'000;
 
 }  // namespace

@@ -20,8 +20,9 @@
 
 namespace metaring::eventual {
 
-// No packet is larger. The driver splits larger messages itself.
-inline constexpr size_t kPacketBytesMax = (4 << 20) + 64;
+// No packet is larger. The driver splits larger messages itself, because a packet must cross a
+// slow link before the peer counts as silent. Release 0.2.0 sends up to 4 MiB.
+inline constexpr size_t kPacketBytesMax = (1 << 20) + (128 << 10);
 // Driver::Poll must be called at least this often.
 inline constexpr int64_t kPollIntervalMillis = 20;
 // Larger clusters pace their background work differently.

@@ -36,19 +36,6 @@ size_t ValueBytesOf(const ReadReply& reply) {
   return bytes;
 }
 
-// The other replies will be as large as this one, and as slow to read as the local one. Asking
-// again too soon would multiply that work.
-void AllowForOthers(const Context& context, Timer& timer, const ReadReply& reply,
-                    int64_t local_ms) {
-  constexpr size_t kLargeReplyBytes = 1 << 20;
-  constexpr int64_t kSlowerPeerFactor = 8;
-  if (const size_t bytes = ValueBytesOf(reply); bytes >= kLargeReplyBytes)
-    timer = Timer(context, bytes);
-  // A lost request must still be resent before the deadline.
-  timer.SlowDown(context.NowMillis(),
-                 std::min(kSlowerPeerFactor * local_ms, context.RequestTimeoutMillis() / 2));
-}
-
 // Whether a purge could explain that the record lacks a write. A session must tell that from a
 // write that only a former replica has. An lww version is always newer than the purged ones.
 bool MayFollowPurge(const quorum::Record& record) {
@@ -159,11 +146,25 @@ void Reads::Ask(uint64_t id, Request& request) {
          sent_ms = context_.NowMillis()](ReadReply* reply) {
           if (reply == nullptr || reply->slots.size() != indexes.size()) return;
           if (Request& read = requests_.at(id); !read.answered)
-            AllowForOthers(context_, read.timer, *reply,
+            AllowForOthers(read, *reply,
                            asked == context_.self ? context_.NowMillis() - sent_ms : 0);
           OnReply(id, asked, indexes, *reply);
         }));
   }
+}
+
+// The other replies will be as large as this one, and as slow to read as the local one. Asking
+// again too soon would multiply that work.
+void Reads::AllowForOthers(Request& request, const ReadReply& reply, int64_t local_ms) const {
+  constexpr size_t kLargeReplyBytes = 1 << 20;
+  constexpr int64_t kSlowerPeerFactor = 8;
+  if (const size_t bytes = ValueBytesOf(reply); bytes >= request.timed_bytes + kLargeReplyBytes) {
+    request.timed_bytes = bytes;
+    request.timer = Timer(context_, bytes);
+  }
+  // A lost request must still be resent before the deadline.
+  request.timer.SlowDown(context_.NowMillis(), std::min(kSlowerPeerFactor * local_ms,
+                                                        context_.RequestTimeoutMillis() / 2));
 }
 
 void Reads::OnReply(uint64_t id, NodeId node, const std::vector<size_t>& parts, ReadReply& reply) {

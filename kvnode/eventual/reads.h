@@ -74,12 +74,14 @@ class Reads {
     bool accepts_damage = false;
     bool answered = false;  // it only waits for further replies to repair
     Timer timer{};
+    size_t timed_bytes = 0;  // the size of the replies that the timer allows for
     std::vector<CallId> calls{};
   };
 
   void Start(Request request);
   void Restart(uint64_t id, Request& request);
   void Ask(uint64_t id, Request& request);
+  void AllowForOthers(Request& request, const ReadReply& reply, int64_t local_ms) const;
   void OnReply(uint64_t id, NodeId node, const std::vector<size_t>& parts, ReadReply& reply);
   void TakeAnswer(Request& request, Part& part, NodeId node, SlotAnswer& answer);
   void Decide(uint64_t id);
