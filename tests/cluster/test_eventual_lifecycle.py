@@ -3,10 +3,11 @@
 the failure detector or for a purge run only in the soak test."""
 
 import shutil
+import subprocess
 import unittest
 
 from eventual_harness import ALL, ONE, QUORUM, EventualTest, records
-from harness import Worker, main, wait_until
+from harness import Worker, main, needs, wait_until
 from rounds import SOAK_SECONDS
 
 slow = unittest.skipUnless(SOAK_SECONDS, 'part of the soak tests')
@@ -46,6 +47,30 @@ class Lifecycle(EventualTest):
         self.node(1).kill()
         self.node(2).kill()
         self.assertEqual(self.read(4, 'single', ONE), single)
+
+    @needs('strace')
+    def test_a_new_node_does_not_count_as_down(self):
+        self.start()
+        paths = self.fill('paths', level=ALL)
+        keyspace = self.enterContext(self.cluster.client()).keyspace('paths', consistency='all')
+        keys = list(paths)
+
+        def read(number):
+            key = keys[number % len(keys)]
+            self.assertEqual(keyspace.get(key), paths[key])
+        node = self.start_new_node()
+        # A slow disk prolongs the time in which only the others know that it is a member.
+        tracer = self.enterContext(subprocess.Popen(
+            ['strace', '-fp', str(node.process.pid), '-o', '/dev/null', '-e', 'fsync', '-e',
+             'inject=fsync:delay_enter=700ms:when=1'], stderr=subprocess.PIPE))
+        self.addCleanup(tracer.terminate)
+        if b'attached' not in (said := tracer.stderr.readline()):
+            self.skipTest(f'cannot trace a node: {said}')
+        reader = Worker(self, 'reader', read)
+        self.kvctl('cluster', 'add', node.node_address)
+        tracer.terminate()
+        self.kvctl('cluster', 'wait')
+        reader.join()
 
     def test_lost_and_damaged_files_are_refilled(self):
         self.start()

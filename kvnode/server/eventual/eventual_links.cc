@@ -27,6 +27,7 @@ constexpr size_t kLinkQueueBytesMax = size_t{96} << 20;
 // A large cluster opens many connections at once, and most of its pairs exchange single packets.
 constexpr int64_t kPatienceWithManyPeers = 5;
 constexpr int64_t kAskManyPeersEveryNanos = 2'000'000'000;
+constexpr int64_t kAdoptedWithinNanos = 5'000'000'000;
 constexpr int64_t kProbePauseMinNanos = 20'000'000;
 constexpr int64_t kProbePauseMaxNanos = 500'000'000;
 
@@ -84,12 +85,18 @@ void EventualLinks::Transmit(NodeId to, Link& link, Bytes packet) const {
   if (link.asked++ == link.answered) link.waits_since_ns = now_ns;
   link.ask_at_ns = now_ns + (has_many_peers_ ? kAskManyPeersEveryNanos : kAskEveryNanos);
   link.unasked_bytes = 0;
+  if (link.first_asked_ns == 0) link.first_asked_ns = now_ns;
+  const placement::ClusterNode* const node = view->Find(to);
+  const bool is_new = node != nullptr && node->state == placement::NodeState::kJoining &&
+                      now_ns - link.first_asked_ns < Patience() * kAdoptedWithinNanos;
   link.channel->CallEncoded(
       kDeliverMethod, std::move(frame), std::chrono::steady_clock::now() + kAcknowledgedWithin,
-      [outcomes = link.outcomes](const Result<ByteView>& raw) {
+      [outcomes = link.outcomes, is_new](const Result<ByteView>& raw) {
         const auto reply = cluster::ReplyOf<wire::Node_eventual_deliver_result>(raw);
-        // A full queue loses the packet, but the peer is alive.
-        if (reply || reply.error().code == ErrorCode::kBusy) {
+        // A full queue loses the packet, but the peer is alive. So is a new node, which is in the
+        // map a moment before it learns that it is a member.
+        if (reply || reply.error().code == ErrorCode::kBusy ||
+            (is_new && raw && reply.error().code == ErrorCode::kUnavailable)) {
           ++outcomes->answers;
         } else {
           outcomes->failed = true;

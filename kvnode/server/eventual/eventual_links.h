@@ -66,6 +66,7 @@ class EventualLinks {
     bool reachable = true;
     uint64_t asked = 0;     // acknowledgements, on this connection
     uint64_t answered = 0;  // of these, as of the last Tick
+    int64_t first_asked_ns = 0;
     int64_t waits_since_ns = 0;
     int64_t ask_at_ns = 0;
     uint64_t unasked_bytes = 0;
