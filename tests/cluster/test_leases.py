@@ -12,6 +12,7 @@ import pathlib
 import select
 import signal
 import subprocess
+import time
 
 from cluster_harness import RING_SIZE, Cluster, metaring
 from harness import ROOT, ClusterTest, main, run, wait_until
@@ -23,6 +24,7 @@ BUILD = pathlib.Path(os.environ.get('METARING_BUILD', ROOT / 'build/release'))
 HOUR_MS = 3_600_000
 SHORT_MS = 2_000
 HANG_SECONDS = 120
+LEASE_PAUSE_SECONDS = 4  # after each recall of a snapshot
 READ_ACCESS = 1
 BLOCKED = (metaring.Busy, metaring.DeadlineExceeded, metaring.Unavailable, metaring.UnknownOutcome)
 
@@ -210,6 +212,27 @@ class Leases(SharedClusterTest):
         wait_until(lambda: paused('state', read) in ('lost', 'released'), 'the holder notices')
         self.assertEqual(self.keys.get('d/w'), b'theirs')
         paused.lease('read', 'd/again', 'd/again')
+
+    def test_no_write_lease_is_granted_while_a_snapshot_waits_for_a_flush(self):
+        slow, busy = self.holder(), self.holder()
+        self.assertNotEqual(*(self.slot_status(self.nodes[0], key)[1] for key in ('d/w', 'e/w')))
+        slow('buffer', slow.lease('create', 'd/w', 'old'), 'flushed')
+        lease = busy.lease('write', 'e/w')
+        pool = self.enterContext(concurrent.futures.ThreadPoolExecutor(1))
+        self.addCleanup(slow.thaw)
+        slow.freeze()
+        created = pool.submit(self.admin.snapshot_create, self.name, 's', timeout=HANG_SECONDS)
+        wait_until(lambda: busy('state', lease) == 'released', 'the snapshot recalls the leases')
+        until = time.monotonic() + LEASE_PAUSE_SECONDS + 2
+
+        def stays_refused():
+            self.assertEqual(busy('write', 'e/new'), '0')
+            return time.monotonic() > until
+        wait_until(stays_refused, 'the first pause has ended')
+        slow.thaw()
+        created.result()
+        self.assertEqual(self.admin.keyspace(self.name, snapshot='s').get('d/w'), b'flushed')
+        busy.lease('write', 'e/new')
 
     def test_a_killed_holder_expires(self):
         holder = self.holder(SHORT_MS)

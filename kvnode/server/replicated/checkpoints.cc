@@ -105,13 +105,19 @@ Result<Checkpoints::Cut> Checkpoints::BeginSnapshot(const TransactionGround& gro
   }
 }
 
-// The other slots grant write leases again while it waits for a dead mount, so it ends with a round
-// over all of them.
+// Rounds over all slots renew their pause. Otherwise the other slots would grant write leases again
+// during a long flush, and busy mounts could delay the snapshot for ever.
 Status Checkpoints::RecallWriteLeases(const TransactionGround& ground,
                                       const std::vector<SlotId>& slots, CheckpointId id,
                                       int64_t until_ns) const {
   constexpr std::chrono::milliseconds kRoundPause{20};
+  constexpr std::chrono::nanoseconds kRenewEvery = cluster::kHoldMax / 4;
+  int64_t renew_at_ns = 0;
   for (std::vector<SlotId> asked = slots;;) {
+    if (const int64_t now_ns = parts_.clock.MonotonicNanos(); now_ns >= renew_at_ns) {
+      renew_at_ns = now_ns + kRenewEvery.count();
+      asked = slots;
+    }
     const auto answers =
         InAll(asked, [&](SlotId slot) { return QuestionOf(ground, slot, Ask::kRecall, id); });
     std::vector<SlotId> busy;
