@@ -70,6 +70,12 @@ Status ProposeSplit(Shared& shared, Group& parent, const SplitOrder& order) {
   if (!parent.Leads()) {
     return Fail(ErrorCode::kUnavailable, "this replica is not the leader of the group");
   }
+  // A new leader does not know the members' damage numbers. Replicas that were once repaired would
+  // start their child as damaged, which could leave it without a majority for ever.
+  if (parent.core.configuration().voters() > 1 &&
+      parent.core.log().TermAt(parent.core.commit_index()) != parent.core.term()) {
+    return Fail(ErrorCode::kBusy, "the leader has not heard from a majority yet");
+  }
   auto& proposed = shared.splits.proposed;
   std::erase_if(proposed, [&](const auto& each) {
     const Group* const group = shared.Find(each.second.parent);

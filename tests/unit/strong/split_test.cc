@@ -210,6 +210,25 @@ TEST_F(SplitTest, ANodeWithNewDisksThatSplitsAgainDoesNotVoteAtOnce) {
   EXPECT_EQ(cluster.Stored(follower, "key"), "after");
 }
 
+TEST_F(SplitTest, ANewLeaderDoesNotTakeRepairedReplicasForDamaged) {
+  cluster.node(follower).ReplaceDisks();
+  cluster.node(follower).Start();
+  cluster.engine(follower).RecreateGroup(
+      kGroup, raft::WriteAck::kMajority,
+      raft::Configuration::OfVoters({NodeId(1), NodeId(2), NodeId(3)}), [](const Status&) {});
+  cluster.Run(10'000);
+  ASSERT_FALSE(cluster.engine(follower).Look(kGroup)->damaged);
+  // The repaired replica misses a write, so the third one wins the election.
+  cluster.node(follower).Crash();
+  ASSERT_TRUE(cluster.Put(leader, "other", "x"));
+  cluster.node(leader).Crash();
+  cluster.node(follower).Start();
+  const uint64_t third = 6 - leader - follower;
+  ASSERT_TRUE(cluster.StepUntil([&] { return cluster.engine(third).Split(kOrder).has_value(); }));
+  ASSERT_NE(cluster.Leader(kChild), 0u);
+  PutInChild("after");
+}
+
 TEST_F(SplitTest, DiscardingErasesTheDataAndCreatesNoChild) {
   SplitOrder discard = kOrder;
   discard.discard = true;
