@@ -239,8 +239,8 @@ class Mount:
         return re.findall(r'^(\S+): \d+ changes', self.rescue('list'), re.M)
 
 
-class ClusterTest(unittest.TestCase):
-    """Gives each test a directory, mounts on demand, and cleans up."""
+class InterruptibleTest(unittest.TestCase):
+    """Runs its cleanups after Ctrl-C or SIGTERM too."""
 
     def run(self, result=None):
         try:
@@ -249,6 +249,10 @@ class ClusterTest(unittest.TestCase):
             self.doCleanups()
             self.doClassCleanups()
             raise
+
+
+class ClusterTest(InterruptibleTest):
+    """Gives each test a directory, mounts on demand, and cleans up."""
 
     def setUp(self):
         self.directory = pathlib.Path(tempfile.mkdtemp(
@@ -337,7 +341,19 @@ def started(*command, **options):
         process.wait()
 
 
+def _clean_up_classes(base):
+    for each in base.__subclasses__():
+        each.doClassCleanups()
+        _clean_up_classes(each)
+
+
 def main():
     # A test that ctest ends by its time limit cleans up too.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    unittest.main(verbosity=2)
+    owner = os.getpid()
+    try:
+        unittest.main(verbosity=2)
+    except KeyboardInterrupt:  # possibly during setUpClass or tearDownClass
+        if os.getpid() == owner:
+            _clean_up_classes(InterruptibleTest)
+        raise

@@ -6,16 +6,16 @@ import shutil
 import socket
 import tempfile
 import types
-import unittest
 
 from cluster_harness import TIMEOUT_SECONDS, Cluster, metaring
+from harness import InterruptibleTest
 from metaring.wire.kv import Kv
 from thrift.protocol.TBinaryProtocol import TBinaryProtocol
 from thrift.transport.TSocket import TSocket
 from thrift.transport.TTransport import TFramedTransport
 
 
-class SharedClusterTest(unittest.TestCase):
+class SharedClusterTest(InterruptibleTest):
     """Three nodes with the keyspace `ks`. A test leaves all of them running."""
 
     OPTIONS = {}
