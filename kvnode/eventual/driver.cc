@@ -391,11 +391,11 @@ void Driver::ImportVersions(Target target, std::vector<state::KeyVersion> versio
   const auto keyspace = impl_->AdmitHistory(target);
   if (!keyspace) return done(Fail(keyspace.error()));
   const auto has_deadline = [](const state::KeyVersion& each) { return each.expires_at_ms != 0; };
-  if (!(*keyspace)->RestoresHistory() || versions.empty() ||
+  if (!(*keyspace)->accepts_imports || versions.empty() ||
       std::ranges::any_of(versions, has_deadline)) {
     return done(Fail(ErrorCode::kInvalidArgument,
-                     "an eventual keyspace imports only versions without a TTL, and only while its "
-                     "history is being restored"));
+                     "an eventual keyspace imports only versions without a TTL, only during its "
+                     "restore, and below cluster version 3 only if it keeps history"));
   }
   struct Progress {
     size_t left = 0;
@@ -407,7 +407,7 @@ void Driver::ImportVersions(Target target, std::vector<state::KeyVersion> versio
   for (state::KeyVersion& each : versions) {
     WriteRequest write{.target = target, .key = std::move(each.key), .codec = each.codec};
     if (each.kind == state::ChangeKind::kPut) write.value = std::move(each.value);
-    write.order = {.stamp_min = each.version, .replay = true};
+    write.order = {.stamp_min = each.version, .stamp_max = each.version, .replay = true};
     impl_->Write(std::move(write), [progress](const Result<state::Written>& written) {
       if (!written) progress->outcome = Fail(written.error());
       if (--progress->left == 0) progress->report(std::move(progress->outcome));

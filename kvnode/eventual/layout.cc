@@ -34,6 +34,11 @@ std::vector<SlotReplicas> TableOf(const placement::EventualRing& ring, KeyspaceI
   return table;
 }
 
+bool AcceptsImports(const placement::KeyspaceOptions& options, uint32_t cluster_version) {
+  return options.filled_from != 0 && options.conflict != placement::Conflict::kSiblings &&
+         (options.history.IsOn() || cluster_version >= placement::kClusterVersion3);
+}
+
 }  // namespace
 
 bool SlotReplicas::IsCurrent(NodeId node) const {
@@ -58,7 +63,7 @@ Layout::Layout(std::shared_ptr<const placement::ClusterMap> map)
       table = std::make_shared<std::vector<SlotReplicas>>(
           TableOf(ring, info.id, map_->ring_size, disks));
     }
-    keyspaces_[info.id] = {info, table};
+    keyspaces_[info.id] = {info, table, AcceptsImports(info.options, map_->version)};
   }
 }
 

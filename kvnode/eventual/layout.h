@@ -38,11 +38,11 @@ struct SlotReplicas : placement::ReplicaSets {
 struct KeyspaceLayout {
   placement::KeyspaceInfo info{};
   std::shared_ptr<const std::vector<SlotReplicas>> slots{};
+  // A restore may write lww versions with old stamps. No tombstone is purged meanwhile. Nodes of
+  // 0.2.0 hold back the purge only for a keyspace with history.
+  bool accepts_imports = false;
 
   bool HasSiblings() const { return info.options.conflict == placement::Conflict::kSiblings; }
-  bool RestoresHistory() const {
-    return info.options.filled_from != 0 && info.options.history.IsOn();
-  }
 };
 
 // Immutable.

@@ -79,7 +79,7 @@ void Purger::PlanRound() {
   for (const auto& [id, keyspace] : context_.layout->keyspaces()) {
     // A tombstone is part of its key's history, which only an age limit ends.
     const HistoryPolicy& history = keyspace.info.options.history;
-    if ((history.IsOn() && history.keep_for_ms == 0) || keyspace.RestoresHistory()) continue;
+    if ((history.IsOn() && history.keep_for_ms == 0) || keyspace.accepts_imports) continue;
     for (size_t index = 0; index < keyspace.slots->size(); ++index) {
       const std::vector<NodeId>& replicas = (*keyspace.slots)[index].current;
       const Scope scope{id, SlotId(static_cast<uint16_t>(index))};

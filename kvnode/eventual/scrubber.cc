@@ -52,7 +52,7 @@ Batch ReadBatch(Context& context, Replica& replica, size_t bytes_max) {
     batch.bytes += stored->record.ValueBytes();
     audit.digests[LeafOf(key)] ^= stored->digest;
     replica.newest = std::max(replica.newest, stored->record.stamp());
-    if (!keyspace.RestoresHistory() &&
+    if (!keyspace.accepts_imports &&
         HasExcessHistory(stored->record, keyspace.info.options.history, context.Wall())) {
       batch.to_trim.emplace_back(key);
     }

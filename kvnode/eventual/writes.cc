@@ -30,6 +30,13 @@ Status CheckContext(Context& context, const Replica& replica, const quorum::Reco
   return {};
 }
 
+// An import replays an old write to give it its stamp. Unlike a client's retry, it allows no other
+// stamp, except when a node of 0.2.0 has forwarded it.
+bool IsImport(const Layout& layout, KeyspaceId keyspace, const state::WriteOrder& order) {
+  return order.replay && layout.Find(keyspace)->accepts_imports &&
+         (order.stamp_max == order.stamp_min || layout.map().version < placement::kClusterVersion3);
+}
+
 }  // namespace
 
 Result<quorum::Stamp> Writes::StampFor(const Replica& replica, const state::WriteOrder& order,
@@ -44,9 +51,13 @@ Result<quorum::Stamp> Writes::StampFor(const Replica& replica, const state::Writ
                             "is {} ms; synchronize the clocks",
                             (order.stamp_min - wall) / 1'000, options.skew_max_ms));
   }
-  // A restore replays old writes, to give them their stamps. Nothing is purged meanwhile.
-  const bool is_restore = context_.layout->Find(replica.scope.keyspace)->RestoresHistory();
-  const bool is_retry = order.replay && !is_restore;
+  const bool is_import = IsImport(*context_.layout, replica.scope.keyspace, order);
+  if (is_import && order.stamp_min <= replica.purged) {
+    return Fail(ErrorCode::kInvalidArgument,
+                "the keyspace has purged deletes since its restore began, and the restore could "
+                "undo them; restore the backup under another name");
+  }
+  const bool is_retry = order.replay && !is_import;
   if (is_retry && (order.stamp_min <= replica.purged || !context_.IsRecent(order.stamp_min))) {
     return Fail(UnsafeRetry("its first attempt is too old"));
   }
@@ -176,7 +187,8 @@ void Writes::Start(Scope scope, WriteRequest write, Done<state::Written> done) {
   if (const Status ordered = CheckOrder(request); !ordered) {
     return request.done(Fail(ordered.error()));
   }
-  if (write.order.replay && !keyspace.HasSiblings() && !keyspace.RestoresHistory()) {
+  if (write.order.replay && !keyspace.HasSiblings() &&
+      !IsImport(*context_.layout, scope.keyspace, write.order)) {
     constexpr quorum::Stamp kWaitMaxUs = 1'000'000;  // clients wait two seconds for a coordinator
     request.first_attempt_until =
         std::min(write.order.stamp_max.value_or(0), context_.Wall() + kWaitMaxUs);

@@ -83,6 +83,27 @@ class BackupFaults(AdminTest):
         self.assertEqual(restore.returncode, 0)
         self.assertEqual(self.content('copy'), {'a': b'new', 'b': b'old', 'z': b'new'})
 
+    def check_lww_restore_yields(self, *options):
+        whole = self.backup('--mode', 'eventual', *options)
+        for name in 'continued', 'resumed':
+            with self.subTest(name):
+                restore = self.hanging_restore(name)
+                self.kvctl('put', name, 'a', 'new')
+                self.keyspace(name).delete('z')
+                if name == 'continued':
+                    restore.communicate(whole[len(head_of(whole)):])
+                    self.assertEqual(restore.returncode, 0)
+                else:
+                    restore.kill()
+                    self.kvctl('restore', self.file, '--keyspace', name, '--resume')
+                self.assertEqual(self.content(name), {'a': b'new', 'b': b'old'})
+
+    def test_an_lww_restore_undoes_no_put_or_delete_of_a_client(self):
+        self.check_lww_restore_yields()
+
+    def test_an_lww_restore_with_history_undoes_no_put_or_delete_of_a_client(self):
+        self.check_lww_restore_yields('--keep-versions', '3')
+
     def test_joined_backups_are_refused_and_padding_is_not(self):
         whole = self.backup()
         self.file.write_bytes(whole + bytes(512))

@@ -387,7 +387,10 @@ struct Filling {
     ASSIGN_OR_RETURN(const uint32_t ring_size, store.RingSize());
     const Sink kind = args.resumes ? Sink::kResumed : Sink::kEmpty;
     if (source.head().has_versions) return FillVersions(target, ring_size);
-    if (target.info.options.IsEventual()) return FillEventual(target.info, kind);
+    if (target.info.options.IsEventual()) {
+      ASSIGN_OR_RETURN(const bool imports, ImportsRecords(*store.cluster(), target.info));
+      return imports ? FillVersions(target, ring_size) : FillEventual(target.info, kind);
+    }
     RecordSink sink(target, ring_size, kind);
     const auto take = [&](BackupContent content) { return sink.Add(std::move(content.items)); };
     ASSIGN_OR_RETURN(const int exit_status, ReadBackup(source, Checked(take)));
@@ -419,7 +422,10 @@ struct Filling {
 
   Result<int> FillVersions(const client::OpenedKeyspace& target, uint32_t ring_size) const {
     VersionSink sink(target, ring_size);
-    const auto take = [&](BackupContent content) { return sink.Add(std::move(content.versions)); };
+    const auto take = [&](BackupContent content) {
+      return sink.Add(source.head().has_versions ? std::move(content.versions)
+                                                 : AsOldestVersions(std::move(content.items)));
+    };
     ASSIGN_OR_RETURN(const int exit_status, ReadBackup(source, Checked(take)));
     if (exit_status != kExitOk) return exit_status;
     RecordSink changes(target, ring_size, Sink::kEmpty);

@@ -5,6 +5,8 @@
 #include <utility>
 
 #include "fusefs/meta/keys.h"
+#include "kvnode/client/remote/remote_admin.h"
+#include "kvnode/placement/cluster_version.h"
 #include "kvnode/placement/slot.h"
 
 namespace metaring::ctl {
@@ -14,6 +16,25 @@ namespace {
 constexpr size_t kEventualImportMax = 64;
 
 }  // namespace
+
+Result<bool> ImportsRecords(client::RemoteCluster& cluster, const client::KeyspaceInfo& target) {
+  if (target.options.conflict == placement::Conflict::kSiblings) return false;
+  ASSIGN_OR_RETURN(const client::ClusterMap map,
+                   client::RemoteAdmin(cluster).GetClusterMap(cluster.DefaultDeadline()));
+  return map.version >= placement::kClusterVersion3;
+}
+
+std::vector<client::KeyVersion> AsOldestVersions(std::vector<client::ScanItem> items) {
+  std::vector<client::KeyVersion> versions;
+  versions.reserve(items.size());
+  for (client::ScanItem& item : items) {
+    versions.push_back({.key = std::move(item.key),
+                        .version = 1,
+                        .value = std::move(item.record.value),
+                        .codec = item.record.codec});
+  }
+  return versions;
+}
 
 Status VersionSink::Add(std::vector<client::KeyVersion> versions) {
   std::vector<client::KeyVersion> now;

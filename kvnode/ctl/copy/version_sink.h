@@ -12,9 +12,16 @@
 #include <cstdint>
 #include <vector>
 
+#include "kvnode/client/remote/remote_cluster.h"
 #include "kvnode/ctl/copy/record_sink.h"
 
 namespace metaring::ctl {
+
+// Whether an eventual keyspace can import records that have no versions of their own.
+Result<bool> ImportsRecords(client::RemoteCluster& cluster, const client::KeyspaceInfo& target);
+// They get the lowest stamp, so every put or delete of a client wins, in whatever order they
+// arrive.
+std::vector<client::KeyVersion> AsOldestVersions(std::vector<client::ScanItem> items);
 
 // Thread-safe.
 class VersionSink {

@@ -103,6 +103,51 @@ TEST(EventualHistory, ATombstoneIsPurgedOnlyWhenItsHistoryHasAged) {
   EXPECT_EQ(HistoryVia(world, kHistoryNode, Level::kAll), "");
 }
 
+void SetRestoring(World& world, bool is_restoring) {
+  world.EditMap([&](placement::ClusterMap& map) {
+    map.keyspaces.front().options.filled_from = is_restoring ? 1 : 0;
+  });
+  world.Run(100);
+}
+
+Result<size_t> ImportOldest(World& world, NodeId via, const Bytes& key) {
+  std::optional<Result<size_t>> imported;
+  world.node(via).driver().ImportVersions(
+      {kKeyspace, Level::kAll}, {{.key = key, .version = 1, .value = "old"}},
+      [&imported](Result<size_t> answer) { imported = std::move(answer); });
+  world.node(via).Wake();
+  EXPECT_TRUE(world.RunUntil([&imported] { return imported.has_value(); }));
+  return imported.value();
+}
+
+TEST(EventualImport, ADeleteOutlastsTheRestoreAndItsLateImports) {
+  World world({.nodes = 4});  // one of them forwards
+  SetRestoring(world, true);
+  ASSERT_TRUE(world.Delete(kHistoryNode, "deleted", Level::kAll));
+  world.Run(60'000);
+  for (const NodeId via : world.Members()) {
+    for (const char* key : {"deleted", "kept"}) ASSERT_TRUE(ImportOldest(world, via, key));
+  }
+  SetRestoring(world, false);
+  ASSERT_TRUE(world.RunUntil([&] { return world.Totals().records == 3; }));
+  EXPECT_FALSE(ImportOldest(world, kHistoryNode, "deleted"));
+  EXPECT_TRUE(ValuesOf(world.Get(kHistoryNode, "deleted", Level::kAll).value()).empty());
+  EXPECT_EQ(world.Get(kHistoryNode, "kept", Level::kAll).value().value, "old");
+}
+
+TEST(EventualImport, ARestoreFromBeforeTheUpgradeCannotUndoAPurgedDelete) {
+  World world({.version = placement::kClusterVersion2});
+  SetRestoring(world, true);
+  EXPECT_FALSE(ImportOldest(world, kHistoryNode, "key"));
+  ASSERT_TRUE(world.Delete(kHistoryNode, "key", Level::kAll));
+  world.Run(60'000);
+  world.EditMap([](placement::ClusterMap& map) { map.version = placement::kClusterVersion3; });
+  world.Run(100);
+  const Result<size_t> imported = ImportOldest(world, kHistoryNode, "key");
+  ASSERT_FALSE(imported);
+  EXPECT_NE(imported.error().message.find("purged deletes"), std::string::npos);
+}
+
 size_t StoredBytes(World& world) {
   size_t bytes = 0;
   for (const NodeId id : world.Members()) {
