@@ -39,6 +39,7 @@ void Lifecycle::Restore(GroupId id, RecoveredGroup& recovered) {
   group.hard_state_at = recovered.hard_state_at;
   group.void_before = recovered.record.void_before;
   group.damage = recovered.record.damage;
+  if (!group.core.damaged()) group.recovery = {group.damage, group.core.term()};
   if (!recovered.recorded) {
     group.cache = std::make_unique<ApplyCache>();
     group.cache->initial = recovered.configuration;

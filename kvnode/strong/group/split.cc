@@ -32,7 +32,10 @@ raft::RepairId KnownDamage(const Group& parent, NodeId node) {
 
 // A replica that lost its state after the split was proposed may be applying it for the second
 // time. Its first child may have voted and acknowledged entries.
-bool MayHaveSplitBefore(const Group& parent, const SplitEntry& entry, NodeId self) {
+bool MayHaveSplitBefore(const Group& parent, const SplitEntry& entry, raft::Term term,
+                        NodeId self) {
+  // The entry has no damage number for a member that its leader never heard from.
+  if (parent.recovery.from == parent.damage && parent.recovery.by < term) return false;
   for (size_t i = 0; i < entry.damages.size(); ++i) {
     if (entry.configuration.members()[i].node == self) return parent.damage > entry.damages[i];
   }
@@ -141,7 +144,7 @@ Status ApplySplit(Shared& shared, store::Txn& txn, Group& parent, raft::LogIndex
   record.write_ack = parent.write_ack;
   record.applied = index;
   record.applied_term = record.hard_state.term = *parent.core.log().TermAt(index);
-  if (MayHaveSplitBefore(parent, entry, shared.host.self)) {
+  if (MayHaveSplitBefore(parent, entry, record.applied_term, shared.host.self)) {
     record.damage = parent.damage;
     record.damaged = record.forgot = true;
   }

@@ -53,6 +53,31 @@ class SplitTest : public testing::Test {
 
   void PutInChild(const Bytes& value) { ASSERT_TRUE(Propose(kChild, PutCommand("key", value))); }
 
+  void WipeFollower() {
+    cluster.node(follower).ReplaceDisks();
+    cluster.node(follower).Start();
+    cluster.engine(follower).RecreateGroup(
+        kGroup, raft::WriteAck::kMajority,
+        raft::Configuration::OfVoters({NodeId(1), NodeId(2), NodeId(3)}), [](const Status&) {});
+  }
+
+  void RepairFollower() {
+    WipeFollower();
+    cluster.Run(10'000);
+    ASSERT_FALSE(cluster.engine(follower).Look(kGroup)->damaged);
+  }
+
+  // While the follower is away, so that the new leader never hears from it.
+  void SplitUnderANewLeaderThatThenDies() {
+    cluster.node(leader).Crash();
+    cluster.node(leader).Start();
+    leader = cluster.Leader();
+    ASSERT_TRUE(cluster.Put(leader, "other", "x"));
+    SplitNow();
+    PutInChild("between");
+    cluster.node(leader).Crash();
+  }
+
   void TruncateParentLog() {
     const raft::LogIndex last = cluster.engine(leader).Look(kGroup)->last_index;
     for (int i = 0; cluster.engine(leader).Look(kGroup)->log_base <= last; ++i) {
@@ -198,11 +223,7 @@ TEST_F(SplitTest, DestroyingTheParentKeepsTheChildsData) {
 TEST_F(SplitTest, ANodeWithNewDisksThatSplitsAgainDoesNotVoteAtOnce) {
   SplitNow();
   PutInChild("after");
-  cluster.node(follower).ReplaceDisks();
-  cluster.node(follower).Start();
-  cluster.engine(follower).RecreateGroup(
-      kGroup, raft::WriteAck::kMajority,
-      raft::Configuration::OfVoters({NodeId(1), NodeId(2), NodeId(3)}), [](const Status&) {});
+  WipeFollower();
   ASSERT_TRUE(cluster.StepUntil([&] { return cluster.engine(follower).Look(kChild).has_value(); }));
   EXPECT_TRUE(cluster.engine(follower).CoreOf(kChild)->forgot());
   ASSERT_TRUE(cluster.RunUntil([&] { return !cluster.engine(follower).Look(kChild)->damaged; }));
@@ -211,13 +232,7 @@ TEST_F(SplitTest, ANodeWithNewDisksThatSplitsAgainDoesNotVoteAtOnce) {
 }
 
 TEST_F(SplitTest, ANewLeaderDoesNotTakeRepairedReplicasForDamaged) {
-  cluster.node(follower).ReplaceDisks();
-  cluster.node(follower).Start();
-  cluster.engine(follower).RecreateGroup(
-      kGroup, raft::WriteAck::kMajority,
-      raft::Configuration::OfVoters({NodeId(1), NodeId(2), NodeId(3)}), [](const Status&) {});
-  cluster.Run(10'000);
-  ASSERT_FALSE(cluster.engine(follower).Look(kGroup)->damaged);
+  RepairFollower();
   // The repaired replica misses a write, so the third one wins the election.
   cluster.node(follower).Crash();
   ASSERT_TRUE(cluster.Put(leader, "other", "x"));
@@ -225,6 +240,24 @@ TEST_F(SplitTest, ANewLeaderDoesNotTakeRepairedReplicasForDamaged) {
   cluster.node(follower).Start();
   const uint64_t third = 6 - leader - follower;
   ASSERT_TRUE(cluster.StepUntil([&] { return cluster.engine(third).Split(kOrder).has_value(); }));
+  ASSERT_NE(cluster.Leader(kChild), 0u);
+  PutInChild("after");
+}
+
+TEST_F(SplitTest, ARepairedReplicaThatWasDownDuringTheSplitVotes) {
+  RepairFollower();
+  cluster.node(follower).Crash();
+  SplitUnderANewLeaderThatThenDies();
+  cluster.node(follower).Start();
+  ASSERT_NE(cluster.Leader(kChild), 0u);
+  PutInChild("after");
+}
+
+TEST_F(SplitTest, ARepairedReplicaThatWasCutOffDuringTheSplitVotes) {
+  RepairFollower();
+  cluster.Isolate(follower);
+  SplitUnderANewLeaderThatThenDies();
+  cluster.Isolate(follower, false);
   ASSERT_NE(cluster.Leader(kChild), 0u);
   PutInChild("after");
 }
