@@ -216,6 +216,13 @@ quorum::Stamp Context::SettledAt(const Replica& replica) const {
   const quorum::Stamp agreed = AgreedAt(replica);
   const uint64_t margin = Micros(options.replay_age_max_ms + 2 * options.skew_max_ms);
   if (!no_strays_since || agreed < *no_strays_since + Micros(options.skew_max_ms)) return 0;
+  // An import can have any stamp, so only an agreement after the restore counts.
+  const KeyspaceId keyspace = replica.scope.keyspace;
+  const auto restored = restored_at.find(keyspace);
+  if (layout->Find(keyspace)->info.options.filled_from != 0 ||
+      (restored != restored_at.end() && agreed < restored->second + Micros(options.skew_max_ms))) {
+    return 0;
+  }
   return agreed > margin ? agreed - margin : 0;
 }
 

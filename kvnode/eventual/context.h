@@ -7,6 +7,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <set>
@@ -108,6 +109,8 @@ struct Context {
   std::shared_ptr<const Layout> layout;  // null until the first map
   // Wall clock. Since then every node is known to hold only slots that it is a replica of.
   std::optional<quorum::Stamp> no_strays_since;
+  // Wall clock: when this process learned that the restore of a keyspace had ended.
+  std::map<KeyspaceId, quorum::Stamp> restored_at;
   std::set<Scope> checks_required;
   int64_t epoch_seen = 0;  // the highest SlotHead::epoch of any request
 };

@@ -25,6 +25,17 @@ namespace {
 constexpr size_t kTurnBytesMax = 4 << 20;  // a turn that writes more commits in between
 constexpr int64_t kPublishMillis = 1'000;
 
+void NoteEndedRestores(Context& context, const Layout& old) {
+  for (const auto& [id, before] : old.keyspaces()) {
+    const KeyspaceLayout* const now = context.layout->Find(id);
+    if (now == nullptr) {
+      context.restored_at.erase(id);
+    } else if (before.info.options.filled_from != 0 && now->info.options.filled_from == 0) {
+      context.restored_at[id] = context.Wall();
+    }
+  }
+}
+
 Status ValidateKeys(const std::vector<Bytes>& keys) {
   if (keys.size() > state::kMultiGetKeysMax) {
     return Fail(ErrorCode::kInvalidArgument, fmt::format("keys has {} entries, the limit is {}",
@@ -282,6 +293,7 @@ void Driver::SetMap(std::shared_ptr<const placement::ClusterMap> map) {
   const bool epoch_changed = !old || old->epoch() != layout.epoch();
   const bool replicas_changed = epoch_changed || old->members() != layout.members();
   if (epoch_changed) context.replicas.ForgetReceived();
+  if (old) NoteEndedRestores(context, *old);
   impl_->Publish();
   if (old && epoch_changed) impl_->recent_puts.OnMove();
   impl_->writes.OnLayout(epoch_changed);

@@ -54,8 +54,8 @@ Result<quorum::Stamp> Writes::StampFor(const Replica& replica, const state::Writ
   const bool is_import = IsImport(*context_.layout, replica.scope.keyspace, order);
   if (is_import && order.stamp_min <= replica.purged) {
     return Fail(ErrorCode::kInvalidArgument,
-                "the keyspace has purged deletes since its restore began, and the restore could "
-                "undo them; restore the backup under another name");
+                "the keyspace has purged deletes since its restore began, so the restore cannot "
+                "be resumed; restore the backup under another name");
   }
   const bool is_retry = order.replay && !is_import;
   if (is_retry && (order.stamp_min <= replica.purged || !context_.IsRecent(order.stamp_min))) {

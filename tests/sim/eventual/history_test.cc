@@ -110,10 +110,10 @@ void SetRestoring(World& world, bool is_restoring) {
   world.Run(100);
 }
 
-Result<size_t> ImportOldest(World& world, NodeId via, const Bytes& key) {
+Result<size_t> ImportOldest(World& world, NodeId via, const Bytes& key, Level level = Level::kAll) {
   std::optional<Result<size_t>> imported;
   world.node(via).driver().ImportVersions(
-      {kKeyspace, Level::kAll}, {{.key = key, .version = 1, .value = "old"}},
+      {kKeyspace, level}, {{.key = key, .version = 1, .value = "old"}},
       [&imported](Result<size_t> answer) { imported = std::move(answer); });
   world.node(via).Wake();
   EXPECT_TRUE(world.RunUntil([&imported] { return imported.has_value(); }));
@@ -133,6 +133,26 @@ TEST(EventualImport, ADeleteOutlastsTheRestoreAndItsLateImports) {
   EXPECT_FALSE(ImportOldest(world, kHistoryNode, "deleted"));
   EXPECT_TRUE(ValuesOf(world.Get(kHistoryNode, "deleted", Level::kAll).value()).empty());
   EXPECT_EQ(world.Get(kHistoryNode, "kept", Level::kAll).value().value, "old");
+}
+
+// A session would take the absence of the key for a later delete.
+TEST(EventualImport, AReplicaThatMissedAnImportDoesNotCallItsStampSettled) {
+  constexpr NodeId kBehind{3};
+  World world({});
+  const auto settled = [&] {
+    return world.Get(kBehind, "key", Level::kOne).value().versions->settled;
+  };
+  SetRestoring(world, true);
+  world.Run(60'000);
+  world.Isolate(kBehind);
+  ASSERT_TRUE(ImportOldest(world, kHistoryNode, "key", Level::kQuorum));
+  EXPECT_EQ(settled(), 0U);
+  SetRestoring(world, false);
+  world.Run(60'000);
+  EXPECT_EQ(settled(), 0U);
+  world.Heal();
+  world.Run(60'000);
+  EXPECT_GT(settled(), 0U);
 }
 
 TEST(EventualImport, ARestoreFromBeforeTheUpgradeCannotUndoAPurgedDelete) {
