@@ -48,25 +48,45 @@ class Lifecycle(EventualTest):
         self.node(2).kill()
         self.assertEqual(self.read(4, 'single', ONE), single)
 
-    @needs('strace')
-    def test_a_new_node_does_not_count_as_down(self):
-        self.start()
-        paths = self.fill('paths', level=ALL)
-        keyspace = self.enterContext(self.cluster.client()).keyspace('paths', consistency='all')
+    def keep_reading(self, paths, level):
+        keyspace = self.enterContext(self.cluster.client()).keyspace('paths', consistency=level)
         keys = list(paths)
 
         def read(number):
             key = keys[number % len(keys)]
             self.assertEqual(keyspace.get(key), paths[key])
-        node = self.start_new_node()
-        # A slow disk prolongs the time in which only the others know that it is a member.
+        return Worker(self, 'reader', read)
+
+    def delay_fsync(self, node):
         tracer = self.enterContext(subprocess.Popen(
             ['strace', '-fp', str(node.process.pid), '-o', '/dev/null', '-e', 'fsync', '-e',
              'inject=fsync:delay_enter=700ms:when=1'], stderr=subprocess.PIPE))
         self.addCleanup(tracer.terminate)
         if b'attached' not in (said := tracer.stderr.readline()):
             self.skipTest(f'cannot trace a node: {said}')
-        reader = Worker(self, 'reader', read)
+        return tracer
+
+    @needs('strace')
+    def test_a_peer_that_learns_late_of_a_replaced_disk_does_not_count_as_down(self):
+        self.start()
+        paths = self.fill('paths', level=ALL)
+        self.node(3).stop()
+        shutil.rmtree(self.node(3).directory / 'data')
+        tracer = self.delay_fsync(self.node(2))
+        reader = self.keep_reading(paths, 'quorum')
+        self.node(3).start()
+        self.await_agreement(3, 'paths', paths)
+        tracer.terminate()
+        reader.join()
+
+    @needs('strace')
+    def test_a_new_node_does_not_count_as_down(self):
+        self.start()
+        paths = self.fill('paths', level=ALL)
+        node = self.start_new_node()
+        # A slow disk prolongs the time in which only the others know that it is a member.
+        tracer = self.delay_fsync(node)
+        reader = self.keep_reading(paths, 'all')
         self.kvctl('cluster', 'add', node.node_address)
         tracer.terminate()
         self.kvctl('cluster', 'wait')

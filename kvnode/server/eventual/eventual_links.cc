@@ -85,18 +85,23 @@ void EventualLinks::Transmit(NodeId to, Link& link, Bytes packet) const {
   if (link.asked++ == link.answered) link.waits_since_ns = now_ns;
   link.ask_at_ns = now_ns + (has_many_peers_ ? kAskManyPeersEveryNanos : kAskEveryNanos);
   link.unasked_bytes = 0;
+  if (std::exchange(link.replaced_epoch, view->replaced_epoch()) != view->replaced_epoch()) {
+    link.may_lag_until_ns = now_ns + Patience() * kAdoptedWithinNanos;
+  }
   if (link.first_asked_ns == 0) link.first_asked_ns = now_ns;
   const placement::ClusterNode* const node = view->Find(to);
   const bool is_new = node != nullptr && node->state == placement::NodeState::kJoining &&
                       now_ns - link.first_asked_ns < Patience() * kAdoptedWithinNanos;
+  const bool may_lag = is_new || (link.reachable && now_ns < link.may_lag_until_ns);
   link.channel->CallEncoded(
       kDeliverMethod, std::move(frame), std::chrono::steady_clock::now() + kAcknowledgedWithin,
-      [outcomes = link.outcomes, is_new](const Result<ByteView>& raw) {
+      [outcomes = link.outcomes, may_lag](const Result<ByteView>& raw) {
         const auto reply = cluster::ReplyOf<wire::Node_eventual_deliver_result>(raw);
         // A full queue loses the packet, but the peer is alive. So is a new node, which is in the
-        // map a moment before it learns that it is a member.
+        // map a moment before it learns that it is a member, and a peer that has yet to learn that
+        // a disk was replaced.
         if (reply || reply.error().code == ErrorCode::kBusy ||
-            (is_new && raw && reply.error().code == ErrorCode::kUnavailable)) {
+            (may_lag && raw && reply.error().code == ErrorCode::kUnavailable)) {
           ++outcomes->answers;
         } else {
           outcomes->failed = true;

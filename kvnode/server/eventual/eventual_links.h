@@ -67,6 +67,8 @@ class EventualLinks {
     uint64_t asked = 0;     // acknowledgements, on this connection
     uint64_t answered = 0;  // of these, as of the last Tick
     int64_t first_asked_ns = 0;
+    int64_t replaced_epoch = 0;    // of the map, at the last request for an acknowledgement
+    int64_t may_lag_until_ns = 0;  // the peer may still be fetching that map
     int64_t waits_since_ns = 0;
     int64_t ask_at_ns = 0;
     uint64_t unasked_bytes = 0;
