@@ -143,6 +143,12 @@ class Refusals(FaultTest):
         with self.assertRaises(metaring.FormatMismatch):
             self.client(other, cluster_id=CLUSTER).get('ks', 'k')
 
+    def test_a_node_without_a_cluster_is_unavailable(self):
+        waiting = self.node(GOT, cluster='')
+        with self.assertRaises((metaring.Unavailable, metaring.DeadlineExceeded)):
+            self.client(waiting, timeout=1).get('ks', 'k')
+        self.assertEqual(waiting.asked, [])
+
 
 class Hanging(FaultTest):
     def test_deadlines(self):

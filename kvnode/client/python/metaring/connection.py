@@ -355,8 +355,10 @@ def _left(deadline: float) -> float:
 
 def check_hello(reply: Any, endpoint: Endpoint, cluster_id: str) -> None:
     """AttemptFailed unless it is a node of that cluster ('': of any) that speaks our version."""
-    if not reply.cluster_id or reply.version is None:
+    if reply.version is None:
         raise AttemptFailed(FormatMismatch(f'{endpoint} is not a Metaring node'), elsewhere=True)
+    if not reply.cluster_id:
+        raise AttemptFailed(Unavailable(f'{endpoint} has not joined a cluster yet'), elsewhere=True)
     if not constants.PROTOCOL_VERSION_MIN <= reply.version <= constants.PROTOCOL_VERSION:
         raise AttemptFailed(Unsupported(
             f'{endpoint} requires unsupported protocol version {reply.version}'), elsewhere=True)
