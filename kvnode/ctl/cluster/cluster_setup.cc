@@ -162,6 +162,12 @@ Result<uint32_t> RingSizeFor(uint32_t expected_nodes, size_t initial_nodes) {
 std::string NoteOnRing(uint32_t ring_size, size_t nodes) {
   const size_t nodes_max = ring_size / placement::kSlotsPerNodeMin;
   if (nodes <= nodes_max) return "";
+  if (nodes > ring_size) {
+    return fmt::format(
+        "with ring size {0}, only {0} of the {1} nodes hold data, and no key has more replicas "
+        "than that",
+        ring_size, nodes);
+  }
   return fmt::format(
       "{} slots can be balanced over at most {} nodes ({} slots per node), but the cluster has {}",
       ring_size, nodes_max, placement::kSlotsPerNodeMin, nodes);

@@ -19,6 +19,10 @@ std::optional<findings::Finding> RingFinding(uint32_t ring_size, size_t nodes) {
                   "so some nodes carry more data and load than others",
                   nodes, ring_size, nodes_max),
       "no ring is larger; compare the nodes' shares", "kvctl ring"};
+  if (nodes > ring_size) {
+    finding.text += fmt::format(
+        "; only {} of them hold data, and no key has more replicas than that", ring_size);
+  }
   if (ring_size >= placement::kRingSizeMax) return finding;
   finding.advice =
       "a ring cannot grow; if the imbalance matters, create a cluster with room for more nodes and "

@@ -31,6 +31,12 @@ TEST(NoteOnRing, IsMadeFromLessThanSixteenSlotsANode) {
       "64 slots can be balanced over at most 4 nodes (16 slots per node), but the cluster has 5");
 }
 
+TEST(NoteOnRing, SaysThatATinyRingLimitsTheReplicas) {
+  EXPECT_EQ(
+      NoteOnRing(2, 3),
+      "with ring size 2, only 2 of the 3 nodes hold data, and no key has more replicas than that");
+}
+
 TEST(AskNodes, ThoseThatAreRemovedAreNotAsked) {
   const auto nodes = NodesOf(SampleMap());
   ASSERT_EQ(nodes.size(), 2U);
