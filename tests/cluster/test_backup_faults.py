@@ -104,6 +104,11 @@ class BackupFaults(AdminTest):
     def test_an_lww_restore_with_history_undoes_no_put_or_delete_of_a_client(self):
         self.check_lww_restore_yields('--keep-versions', '3')
 
+    def test_a_restore_says_that_it_has_dropped_its_target(self):
+        self.file.write_bytes(self.backup()[:-1])
+        self.kvctl('restore', self.file, '--keyspace', 'copy', status=1)
+        self.assertIn('"copy" was dropped, with anything that clients wrote', self.said)
+
     def test_joined_backups_are_refused_and_padding_is_not(self):
         whole = self.backup()
         self.file.write_bytes(whole + bytes(512))

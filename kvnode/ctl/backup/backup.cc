@@ -508,7 +508,10 @@ Result<int> Restore(Store& store, const BackupArguments& args) {
   if (filled && *filled < kExitSignalled) return filled;  // the keyspace is finished
   // A damaged backup leaves nothing behind. After other failures, the restore can be resumed.
   if (!filled && filled.error().code == ErrorCode::kCorrupt && !args.resumes) {
-    (void)unfinished.Drop();
+    if (unfinished.Drop()) {
+      PrintNote(
+          fmt::format("\"{}\" was dropped, with anything that clients wrote to it", args.name()));
+    }
   } else if (filled || filled.error().code != ErrorCode::kStale || unfinished.Check()) {
     PrintNote(
         fmt::format("\"{0}\" is incomplete: repeat the command with --resume, or remove it with "
