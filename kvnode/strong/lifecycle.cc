@@ -39,7 +39,10 @@ void Lifecycle::Restore(GroupId id, RecoveredGroup& recovered) {
   group.hard_state_at = recovered.hard_state_at;
   group.void_before = recovered.record.void_before;
   group.damage = recovered.record.damage;
-  if (!group.core.damaged()) group.recovery = {group.damage, group.core.term()};
+  // A replica that was created anew has recovered only once a leader has reached it.
+  if (!group.core.damaged() && group.core.log().last_index() != raft::LogIndex()) {
+    group.recovery = {group.damage, group.core.term()};
+  }
   if (!recovered.recorded) {
     group.cache = std::make_unique<ApplyCache>();
     group.cache->initial = recovered.configuration;

@@ -262,6 +262,27 @@ TEST_F(SplitTest, ARepairedReplicaThatWasCutOffDuringTheSplitVotes) {
   PutInChild("after");
 }
 
+TEST_F(SplitTest, ARestartDoesNotMakeAnEmptyReplicaCountAsRepaired) {
+  SplitNow();
+  PutInChild("after");
+  cluster.Isolate(follower);
+  cluster.node(follower).ReplaceDisks();
+  cluster.node(follower).Start();
+  // Like a discarded old copy, it ends up undamaged, with a damage number and an old term.
+  CreateEmpty(follower, kGroup);
+  cluster.Run(1'000);
+  cluster.engine(follower).DestroyGroup(kGroup, [](const Status&) {});
+  cluster.Run(5'000);
+  CreateEmpty(follower, kGroup);
+  cluster.Run(1'000);
+  cluster.node(follower).Crash();
+  cluster.node(follower).Start();
+  ASSERT_FALSE(cluster.engine(follower).CoreOf(kGroup)->damaged());
+  cluster.Isolate(follower, false);
+  ASSERT_TRUE(cluster.StepUntil([&] { return cluster.engine(follower).Look(kChild).has_value(); }));
+  EXPECT_TRUE(cluster.engine(follower).CoreOf(kChild)->forgot());
+}
+
 TEST_F(SplitTest, DiscardingErasesTheDataAndCreatesNoChild) {
   SplitOrder discard = kOrder;
   discard.discard = true;
