@@ -82,7 +82,7 @@ void Engine::Parts::Perform(Group& group, raft::Output&& output) {
   // Before `persist`, whose completion tells the core that the repair is durable.
   if (output.repaired) {
     ++shared.counters.repairs;
-    if (!group.core.damaged()) group.recovery = {group.damage, group.core.term()};
+    NoteRecovery(shared, group);
     shared.stage.Add(group.id(), RecordType::kRepaired, EncodeRepaired(group.damage));
     shared.stage.Mark([] {});
   }

@@ -39,10 +39,7 @@ void Lifecycle::Restore(GroupId id, RecoveredGroup& recovered) {
   group.hard_state_at = recovered.hard_state_at;
   group.void_before = recovered.record.void_before;
   group.damage = recovered.record.damage;
-  // A replica that was created anew has recovered only once a leader has reached it.
-  if (!group.core.damaged() && group.core.log().last_index() != raft::LogIndex()) {
-    group.recovery = {group.damage, group.core.term()};
-  }
+  NoteRecovery(shared_, group);
   if (!recovered.recorded) {
     group.cache = std::make_unique<ApplyCache>();
     group.cache->initial = recovered.configuration;
@@ -178,6 +175,7 @@ void Lifecycle::Destroy(GroupId id, StatusCallback done) {
   leaving.record.damage = group->damage;
   leaving.done = std::move(done);
   shared_.groups.erase(id);
+  shared_.splits.recovered.erase(id);
   shared_.table.Forget(id);
   leaving_[id] = std::move(leaving);
   shared_.stage.Add(id, RecordType::kDestroyed, {});

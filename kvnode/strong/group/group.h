@@ -111,11 +111,6 @@ struct Group {
   log::Lsn hard_state_at;     // at or before the last record of term and vote
   log::Lsn void_before;       // GroupRecord::void_before
   raft::RepairId damage;      // the last
-  // The replica had recovered from that damage by that term, so it lost nothing of later terms.
-  struct Recovery {
-    raft::RepairId from;
-    raft::Term by;
-  } recovery;
   std::unique_ptr<Waiting> waiting;
   std::unique_ptr<ApplyCache> cache;
   raft::WriteAck write_ack;

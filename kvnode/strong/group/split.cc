@@ -32,10 +32,15 @@ raft::RepairId KnownDamage(const Group& parent, NodeId node) {
 
 // A replica that lost its state after the split was proposed may be applying it for the second
 // time. Its first child may have voted and acknowledged entries.
-bool MayHaveSplitBefore(const Group& parent, const SplitEntry& entry, raft::Term term,
-                        NodeId self) {
+bool MayHaveSplitBefore(const Shared& shared, const Group& parent, const SplitEntry& entry,
+                        raft::Term term) {
   // The entry has no damage number for a member that its leader never heard from.
-  if (parent.recovery.from == parent.damage && parent.recovery.by < term) return false;
+  const auto recovery = shared.splits.recovered.find(parent.id());
+  if (recovery != shared.splits.recovered.end() && recovery->second.from == parent.damage &&
+      recovery->second.by < term) {
+    return false;
+  }
+  const NodeId self = shared.host.self;
   for (size_t i = 0; i < entry.damages.size(); ++i) {
     if (entry.configuration.members()[i].node == self) return parent.damage > entry.damages[i];
   }
@@ -60,6 +65,13 @@ Status LoadSplits(Shared& shared) {
     shared.table.splits().Add(marker.keyspace, marker.child);
   }
   return cursor->status();
+}
+
+void NoteRecovery(Shared& shared, const Group& group) {
+  // A replica that was created anew has recovered only once a leader has reached it.
+  const bool is_empty = group.core.log().last_index() == raft::LogIndex();
+  if (group.damage == raft::RepairId() || group.core.damaged() || is_empty) return;
+  shared.splits.recovered[group.id()] = {group.damage, group.core.term()};
 }
 
 Status ProposeSplit(Shared& shared, Group& parent, const SplitOrder& order) {
@@ -144,7 +156,7 @@ Status ApplySplit(Shared& shared, store::Txn& txn, Group& parent, raft::LogIndex
   record.write_ack = parent.write_ack;
   record.applied = index;
   record.applied_term = record.hard_state.term = *parent.core.log().TermAt(index);
-  if (MayHaveSplitBefore(parent, entry, record.applied_term, shared.host.self)) {
+  if (MayHaveSplitBefore(shared, parent, entry, record.applied_term)) {
     record.damage = parent.damage;
     record.damaged = record.forgot = true;
   }

@@ -30,6 +30,9 @@ namespace metaring::strong {
 // Fills the SplitTable from the store, at startup. kCorrupt, kIo.
 Status LoadSplits(Shared& shared);
 
+// Call it for each replica that has been loaded or repaired.
+void NoteRecovery(Shared& shared, const Group& group);
+
 // As Engine::Split, Engine::AwaitsSplit and Engine::ClaimKeyspace.
 Status ProposeSplit(Shared& shared, Group& parent, const SplitOrder& order);
 bool AwaitsSplit(const Shared& shared, const SplitOrder& order);

@@ -24,7 +24,13 @@ struct SplitProgress {
     uint64_t txn = 0;        // the store transaction that wrote the record
     bool campaigns = false;  // this node led the parent
   };
+  // A replica had recovered from that damage by that term, so it lost nothing of later terms.
+  struct Recovery {
+    raft::RepairId from;
+    raft::Term by;
+  };
 
+  std::map<GroupId, Recovery> recovered;   // only replicas that were once damaged
   std::map<GroupId, SplitOrder> deferred;  // by child; ordered while the parent was being forced
   std::map<GroupId, Proposal> proposed;    // by child; proposed here and not applied yet
   std::map<GroupId, Child> children;       // applied, and waiting for the flush
