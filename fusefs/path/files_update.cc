@@ -105,6 +105,7 @@ Result<Node> Files::Update(const UpdateOptions& options, bool frees, const Step&
   const bool is_full = !node && node.error().code == ErrorCode::kNoSpace;
   if (is_full || (frees && (node || is_unknown))) needs_sweep_ = true;
   if ((node || is_full) && cleanup_ == Cleanup::kAfterEachUpdate) CleanUp();
+  if (node && node->version == 0) RETURN_IF_ERROR(kv.CheckFinished());
   return node;
 }
 
@@ -155,11 +156,13 @@ Result<Node> Files::SetAttr(std::string_view path, SetAttrRequest request, Follo
     request.ref = ref;
     return fusefs::SetAttr(ctx, request);
   };
-  Result<Node> node = UpdateObject(path, follow, options, resizes, set);
+  UpdateOptions with_size = options;
+  with_size.final_size = request.size;
+  Result<Node> node = UpdateObject(path, follow, with_size, resizes, set);
   if (!node || node->version != 0 || !options.request_id || request.size.value_or(0) == 0) {
     return node;
   }
-  // This may be the repeat of a long truncation, of which only the first step is remembered.
+  // This may repeat a long truncation begun by a node of 0.2.0, which does not announce its steps.
   const Result<Node> now = Stat(path, follow);
   if (now ? now->inode.size <= *request.size : now.error().code == ErrorCode::kNotFound)
     return node;

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "fusefs/meta/codec.h"
 #include "fusefs/meta/keys.h"
 #include "fusefs/ops/stored.h"
 
@@ -27,6 +28,37 @@ Bytes AnchorKey(const client::RequestId& id) {
   key += '/';
   AppendBase32Fixed(key, id.sequence);
   return key;
+}
+
+// As an attempt, it fails at the last compare, which is padding in any other attempt of a SetAttr.
+client::Transaction AnnouncementOfSteps(const client::RequestId& id) {
+  client::Transaction transaction;
+  transaction.frees_space = true;
+  client::Compare holds;
+  holds.kind = client::Compare::Kind::kAbsent;
+  holds.key = AnchorKey(id);
+  transaction.compares.resize(kAttemptCompares - 1, holds);
+  transaction.compares.back().kind = client::Compare::Kind::kExists;
+  transaction.compares.back().key += '+';
+  return transaction;
+}
+
+// The size of the file whose record the transaction writes.
+std::optional<int64_t> WrittenSize(const client::Transaction& transaction) {
+  for (const client::Op& op : transaction.then_ops) {
+    if (op.kind != client::Op::Kind::kPut || !keys::IsOfObject(op.key)) continue;
+    if (keys::ParseEntryHash(op.key)) {
+      const Result<EntryRecord> entry = DecodeEntry(op.value);
+      if (entry && entry->inode) return entry->inode->size;
+    } else if (const Result<Inode> inode = DecodeInode(op.value)) {
+      return inode->size;
+    }
+  }
+  return std::nullopt;
+}
+
+Error IncompleteTruncation() {
+  return {ErrorCode::kUnknownOutcome, "the truncation was begun and may be incomplete"};
 }
 
 // Attempts have their home at the anchor, so they bypass the queue in which writers of one record
@@ -70,12 +102,11 @@ Result<client::TransactReply> UpdateKv::Transact(const client::Transaction& tran
   // Only a long truncation commits more than once. It continues only behind its own first step.
   if (committed_ && !is_own_commit_) {
     is_own_commit_ = !written_.empty() && VersionIfAsWritten(written_.back().key) != 0;
-    if (!is_own_commit_) {
-      return Fail(ErrorCode::kUnknownOutcome, "the truncation was begun and may be incomplete");
-    }
+    if (!is_own_commit_) return Fail(IncompleteTruncation());
   }
   if (!committed_ && !MeetsCondition(transaction)) return Fail(ConditionFailed());
-  const bool needs_id = options_.request_id && !committed_;
+  const bool is_last_step = has_steps_ && WrittenSize(transaction) == options_.final_size;
+  const bool needs_id = options_.request_id && (!committed_ || is_last_step);
   auto reply = needs_id ? TransactOnce(transaction) : PassingKv::Transact(transaction);
   if (!reply || !reply->succeeded) return reply;
   committed_ = true;
@@ -93,15 +124,21 @@ Result<client::TransactReply> UpdateKv::TransactOnce(const client::Transaction& 
   if (attempt_ == 0 && GivesWay(transaction, *options_.request_id)) {
     static_cast<void>(PassingKv::Transact(probe));  // the attempt finds out the same
   }
+  const bool is_first_step = options_.final_size && WrittenSize(transaction) > options_.final_size;
   for (;;) {
-    ASSIGN_OR_RETURN(client::TransactReply reply, SendAttempt(transaction, /*closes=*/false));
+    const bool announces = is_first_step && !has_steps_;
+    ASSIGN_OR_RETURN(
+        client::TransactReply reply,
+        SendAttempt(announces ? AnnouncementOfSteps(*options_.request_id) : transaction,
+                    /*closes=*/false));
     if (reply.succeeded) return reply;
     if (reply.failed_compare == 0) {
+      if (committed_) return Fail(IncompleteTruncation());
       return Fail(ErrorCode::kConflict,
                   "an earlier request with this request id failed and changed nothing; use a new "
                   "request id");
     }
-    ++attempt_;
+    if (announces) continue;
     // The failure may be that of an earlier execution, with other compares.
     ASSIGN_OR_RETURN(reply, PassingKv::Transact(probe));
     if (!reply.succeeded) return reply;
@@ -126,15 +163,27 @@ Result<client::TransactReply> UpdateKv::SendAttempt(client::Transaction transact
   transaction.frees_space = transaction.frees_space || closes;
   id.client = MixBits(id.client, attempt_) >> 1 | 1;
   transaction.request_id = id;
-  return PassingKv::Transact(transaction);
+  ASSIGN_OR_RETURN(client::TransactReply reply, PassingKv::Transact(transaction));
+  const bool is_closed = !reply.succeeded && reply.failed_compare == 0;
+  if (!is_closed) ++attempt_;
+  if (reply.succeeded) ++applied_attempts_;
+  if (options_.final_size && reply.failed_compare == kAttemptCompares - 1) has_steps_ = true;
+  return reply;
 }
 
 Result<bool> UpdateKv::Close() {
   if (!options_.request_id) return false;
-  for (;; ++attempt_) {
+  for (;;) {
     ASSIGN_OR_RETURN(const client::TransactReply reply, SendAttempt({}, /*closes=*/true));
     if (reply.succeeded || reply.failed_compare == 0) return reply.succeeded;
   }
+}
+
+Status UpdateKv::CheckFinished() {
+  if (!has_steps_ || applied_attempts_ > 1) return {};
+  const Result<bool> has_last_step = Close();
+  if (has_last_step && *has_last_step) return {};
+  return Fail(IncompleteTruncation());
 }
 
 uint64_t UpdateKv::VersionIfAsWritten(const Bytes& key) {

@@ -14,6 +14,9 @@
 // the same attempts in order, and stop at the first that succeeded or was closed. An execution
 // that ends in an error *closes* the next attempt with a transaction that cannot succeed. That
 // either reveals an earlier success or prevents a later one.
+//
+// A long truncation commits in steps. It announces that with an attempt that fails at its last
+// compare. Its first and its last step are attempts too, so a repeat can tell whether it finished.
 #ifndef METARING_FUSEFS_PATH_UPDATE_KV_H_
 #define METARING_FUSEFS_PATH_UPDATE_KV_H_
 
@@ -34,6 +37,8 @@ struct UpdateOptions {
   std::optional<client::RequestId> request_id = {};
   // For updates of content and attributes: kConflict if the path leads to another file.
   std::optional<Ino> if_ino = {};
+  // Set by Files::SetAttr: the requested size.
+  std::optional<int64_t> final_size = {};
 };
 
 // One caller.
@@ -55,6 +60,9 @@ class UpdateKv final : public client::PassingKv {
   // For an execution that has failed without a commit. True: an earlier one was applied. False:
   // none was, and none will be.
   Result<bool> Close();
+  // For an update that was applied, perhaps by an earlier execution. kUnknownOutcome if it is a
+  // long truncation that has not reached its last step.
+  Status CheckFinished();
 
  private:
   struct Expected {
@@ -70,7 +78,9 @@ class UpdateKv final : public client::PassingKv {
   const UpdateOptions options_;
   std::optional<Expected> expected_;
   std::vector<client::Op> written_;  // the object records of the last commit
-  uint64_t attempt_ = 0;             // all before it have failed
+  uint64_t attempt_ = 0;             // the first whose outcome is unknown
+  int applied_attempts_ = 0;
+  bool has_steps_ = false;  // some execution has announced a long truncation
   bool committed_ = false;
   bool is_own_commit_ = false;  // known not to be the outcome of an earlier execution
   bool condition_failed_ = false;

@@ -298,7 +298,7 @@ TEST_F(FilesTest, AnInterruptedLongTruncationIsNotReportedAsDone) {
   ASSERT_OK(files->Write("f", WriteMode::kAtOffset, int64_t{1} << 30, "end"));
   SetAttrRequest cut;
   cut.size = 5;
-  kv.lost_reply = kv.transactions + 1;
+  kv.lost_reply = kv.transactions + 2;  // the first step, which follows its announcement
   EXPECT_CODE(files->SetAttr("f", cut, Follow::kAll, Under(1)), ErrorCode::kUnknownOutcome);
   EXPECT_CODE(files->SetAttr("f", cut, Follow::kAll, Under(1)), ErrorCode::kUnknownOutcome);
   ASSERT_OK(files->Write("f", WriteMode::kAtOffset, int64_t{1} << 30, "end"));
@@ -308,9 +308,42 @@ TEST_F(FilesTest, AnInterruptedLongTruncationIsNotReportedAsDone) {
   ASSERT_OK(files->Write("f", WriteMode::kAtOffset, int64_t{1} << 30, "end"));
   cut.size = kBlockBytesMin;
   cut.mode = 0600;
-  kv.lost_reply = kv.transactions + 1;
+  kv.lost_reply = kv.transactions + 2;  // the first step, which follows its announcement
   EXPECT_CODE(files->SetAttr("f", cut, Follow::kAll, Under(3)), ErrorCode::kUnknownOutcome);
   EXPECT_CODE(files->SetAttr("f", cut, Follow::kAll, Under(3)), ErrorCode::kUnknownOutcome);
+}
+
+TEST_F(FilesTest, ARepeatedLongTruncationSucceedsOnlyIfItsFileWasCut) {
+  VolumeOptions small_blocks;
+  small_blocks.block_bytes = kBlockBytesMin;
+  TestVolume volume(small_blocks);
+  WatchedKv kv(volume.kv());
+  const auto files = Open(kv);
+  SetAttrRequest cut;
+  cut.size = 5;
+  uint64_t sequence = 0;
+  for (const bool is_replaced : {false, true}) {
+    for (int lost = 1; lost <= 4; ++lost) {
+      const std::string name = std::to_string(++sequence);
+      SCOPED_TRACE(name);
+      ASSERT_OK(files->Make(name, S_IFREG | 0644, {}));
+      ASSERT_OK(files->Write(name, WriteMode::kAtOffset, int64_t{1} << 30, "end"));
+      kv.lost_reply = kv.transactions + lost;
+      static_cast<void>(files->SetAttr(name, cut, Follow::kAll, Under(sequence)));
+      kv.lost_reply = 0;
+      ASSERT_OK(files->Rename(name, "moved", false));
+      if (is_replaced) {
+        ASSERT_OK(files->Make(name, S_IFREG | 0644, {}));
+      }
+      const bool succeeded = files->SetAttr(name, cut, Follow::kAll, Under(sequence)).has_value();
+      const auto is_cut = [&](std::string_view path) {
+        const Result<Node> node = files->Stat(path, Follow::kAll);
+        return node && node->inode.size == 5;
+      };
+      EXPECT_EQ(succeeded, is_cut("moved") || is_cut(name));
+      EXPECT_FALSE(is_cut("moved") && is_cut(name));
+    }
+  }
 }
 
 TEST_F(FilesTest, TheLargestWriteIsOneTransactionAtEveryBlockSize) {
