@@ -25,6 +25,7 @@ Actions Controller::Step(const Observations& seen) {
   Actions actions;
   if (seen.view->epoch() != epoch_) TakeMap(seen);
   Listen(seen, actions);
+  if (start_epoch_ == INT64_MAX && IsMapConfirmed(*seen.view)) start_epoch_ = epoch_;
   Converge(seen, actions);
   Beat(seen, actions);
   if (groups_sleep_) Watch(seen, actions);
@@ -112,6 +113,21 @@ void Controller::Listen(const Observations& seen, Actions& actions) {
   }
 }
 
+// This node does not count, because its directory may be an old copy.
+bool Controller::IsMapConfirmed(const MapView& view) {
+  const std::vector<NodeId> control = ControlNodes(view.map());
+  size_t others = 0;
+  size_t heard = 0;
+  for (const NodeId node : control) {
+    const PeerState* const peer = FindPeer(node);
+    if (peer == nullptr) continue;
+    if (peer->map_epoch > epoch_) return false;
+    ++others;
+    if (peer->map_epoch > 0) ++heard;
+  }
+  return heard == others || 2 * heard > control.size();
+}
+
 void Controller::Converge(const Observations& seen, Actions& actions) {
   if (seen.converged) {
     if (seen.converged->report != converged_.report) news_beats_ = kNewsBeats;
@@ -138,7 +154,7 @@ void Controller::Converge(const Observations& seen, Actions& actions) {
   });
   const bool asks_if_left = seen.now_ns >= ask_at_ns_;
   if (asks_if_left) ask_at_ns_ = seen.now_ns + limits_.converge_every_ns;
-  actions.converge = Actions::Converge{map_is_stale, asks_if_left};
+  actions.converge = Actions::Converge{map_is_stale, asks_if_left, start_epoch_};
 }
 
 void Controller::Beat(const Observations& seen, Actions& actions) {

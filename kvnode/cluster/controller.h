@@ -72,6 +72,9 @@ struct Actions {
   struct Converge {
     bool map_is_stale = false;  // both as in ConvergenceInput
     bool asks_if_left = false;
+    // No earlier process of this node had a newer map. Unknown until enough control nodes are
+    // heard.
+    int64_t start_epoch = INT64_MAX;
   };
   std::vector<NodeId> beat;
   std::optional<NodeId> fetch_map_from;
@@ -106,6 +109,7 @@ class Controller {
   PeerState* FindPeer(NodeId node);
   void TakeMap(const Observations& seen);
   void Listen(const Observations& seen, Actions& actions);
+  bool IsMapConfirmed(const MapView& view);
   void Beat(const Observations& seen, Actions& actions);
   void BeatInTurn(const Observations& seen, Actions& actions);
   void Watch(const Observations& seen, Actions& actions);
@@ -139,6 +143,7 @@ class Controller {
 
   Converged converged_;
   bool converging_ = false;
+  int64_t start_epoch_ = INT64_MAX;
   int64_t converged_epoch_ = 0;
   int64_t converged_at_ns_ = 0;
   int64_t rest_until_ns_ = 0;  // three times as long as the last pass took

@@ -89,6 +89,7 @@ class Planner {
     if (Has(replica_class.founders, input_.self)) founders_ = replica_class.founders;
     founding_ = !replica_class.founded;
     returns_ = Returns(replica_class.since) || Has(replica_class.absent_founders, input_.self);
+    if (founding_ && input_.forgotten_epoch >= replica_class.since) returns_ = true;
     if (founding_) ++work_.report.incoming;
     if (founding_ && founders_.empty()) return;
     bool made_all = true;

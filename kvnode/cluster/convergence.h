@@ -96,6 +96,9 @@ struct ConvergenceInput {
   // Another node has a newer map. A leader changes nothing then: it might undo the newer map.
   bool map_is_stale = false;
   bool asks_if_left = false;  // fill ConvergenceWork::ask_if_left; true every few seconds
+  // Set if the data directory is an old copy. The node may have founded the classes up to this
+  // epoch before, and has forgotten their writes.
+  std::optional<int64_t> forgotten_epoch = {};
 };
 
 ConvergenceWork PlanConvergence(const ConvergenceInput& input);

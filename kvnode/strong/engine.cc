@@ -168,6 +168,10 @@ void Engine::RecreateGroup(GroupId id, raft::WriteAck write_ack,
   parts_->lifecycle.Create(id, {write_ack, damage, {}, configuration, true}, std::move(done));
 }
 
+bool Engine::IsRolledBack() const {
+  return parts_->shared.rolled_back;
+}
+
 void Engine::Campaign(GroupId id) {
   Group* const group = parts_->shared.Find(id);
   if (group != nullptr && !parts_->shared.failed) parts_->lifecycle.Campaign(*group);

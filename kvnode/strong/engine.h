@@ -75,6 +75,8 @@ class Engine {
   // was in that.
   void RecreateGroup(GroupId id, raft::WriteAck write_ack, const raft::Configuration& configuration,
                      StatusCallback done);
+  // Whether the data directory has turned out to be an old copy (integrity/rollback.h).
+  bool IsRolledBack() const;
   // Has a replica that knows no leader campaign now, instead of after its timeout.
   void Campaign(GroupId id);
   // The group has no member here any more: its data goes. Answered when that is durable.

@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """A node that starts from an old copy of its data directory."""
 
+import shutil
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster_harness import LEADERS, metaring
+from cluster_harness import LEADERS, REPLICAS, metaring
 from harness import main, wait_until
-from repair_harness import RepairTest, copy_directory, restore_directory, set_aside, value_of
+from repair_harness import (RepairTest, copy_directory, data_of, restore_directory, set_aside,
+                            value_of)
 from runbooks import kvctl_commands
 
 FEW = 20
@@ -50,6 +52,46 @@ class OldCopy(RepairTest):
         self.cluster.await_whole()
         self.await_verified()
         self.assert_survives_loss_of_another(node)
+
+    def test_a_copy_does_not_found_a_keyspace_again(self):
+        self.start_cluster()
+        current, restored, lagging = self.nodes
+        self.copy_and_go_on([restored])
+        lagging.stop()
+        # The replica class stays unfounded while one of its founders is down.
+        self.client.keyspace_create('later', write_ack=metaring.WriteAck.ALL_IN_SYNC)
+        self.keyspace = self.client.keyspace('later')
+        self.put_all(count=FEW)
+        current.kill()
+        restored.kill()
+        restore_directory(restored)
+        lagging.start()
+        restored.start().await_said('older copy')
+        lagging.stop()
+        # As if it had crashed just after fetching the map.
+        shutil.copy(data_of(current) / 'MAP', data_of(lagging))
+        lagging.start()
+        wait_until(lambda: self.cluster.status(restored)[REPLICAS] > 2 * self.cluster.ring_size,
+                   'the copy creates the replicas')
+        with self.assertRaises(metaring.Error):
+            self.assertIsNotNone(self.keyspace.get('key-0', timeout=5), 'the key is lost')
+        current.start()
+        self.assert_all(count=FEW)
+        self.await_verified()
+
+    def test_a_repaired_copy_founds_new_keyspaces(self):
+        self.start_cluster()
+        node = self.nodes[1]
+        self.copy_and_go_on([node])
+        node.kill()
+        restore_directory(node)
+        node.start().await_said('older copy')
+        self.await_healthy()
+        self.nodes[2].stop()
+        self.client.keyspace_create('later', write_ack=metaring.WriteAck.ALL_IN_SYNC)
+        self.keyspace = self.client.keyspace('later')
+        self.put_all(count=FEW)
+        self.assert_all(count=FEW)
 
     def test_no_majority_with_a_lagging_node_that_knows_better(self):
         self.start_cluster()

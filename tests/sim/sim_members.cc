@@ -117,7 +117,8 @@ void SimMembers::Converge(SimNode& node, cluster::Actions::Converge how) {
   };
   const auto is_alive = [&](NodeId peer) { return !process.controller.missing().contains(peer); };
   cluster::ConvergenceWork work = cluster::PlanConvergence(
-      {*member.view, node.id(), look, is_alive, how.map_is_stale, how.asks_if_left});
+      {*member.view, node.id(), look, is_alive, how.map_is_stale, how.asks_if_left,
+       node.engine().IsRolledBack() ? std::optional(how.start_epoch) : std::nullopt});
   std::erase_if(work.create, [&](const cluster::ConvergenceWork::NewReplica& each) {
     return !cluster::MayCreateReplica(node.engine(), member.view->map(), each.group);
   });

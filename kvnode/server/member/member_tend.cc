@@ -363,6 +363,7 @@ void Member::ConvergeIn(strong::Engine& engine, cluster::Actions::Converge how, 
   cluster::ConvergenceInput input = InputOf(engine, *view);
   input.map_is_stale = how.map_is_stale;
   input.asks_if_left = how.asks_if_left;
+  if (engine.IsRolledBack()) input.forgotten_epoch = how.start_epoch;
   ConvergenceWork work = PlanConvergence(input);
   work.report.nearly_full = nearly_full;
   work.report.eventual = eventual_->summary().report;

@@ -50,6 +50,23 @@ class ControllerTest : public testing::Test {
   std::map<NodeId, std::vector<int32_t>> founded_;
 };
 
+TEST_F(ControllerTest, TheStartEpochIsThatOfTheFirstMapThatOthersConfirm) {
+  Begin(3);
+  const auto after_sign = [this](uint64_t node, int64_t its_epoch, int64_t own_epoch) {
+    state_.map.epoch = own_epoch;
+    Observations seen;
+    seen.view = std::make_shared<const MapView>(state_);
+    seen.now_ns = now_ns_ += 2'000'000'000;
+    seen.signs = {{NodeId(node), now_ns_, its_epoch}};
+    seen.converged.emplace();
+    return controller_.Step(seen).converge.value().start_epoch;
+  };
+  EXPECT_EQ(after_sign(2, 5, 5), INT64_MAX) << "node 2 may lag";
+  EXPECT_EQ(after_sign(3, 8, 5), INT64_MAX);
+  EXPECT_EQ(after_sign(3, 8, 8), 8);
+  EXPECT_EQ(after_sign(3, 9, 9), 8);
+}
+
 TEST_F(ControllerTest, ANodeIsOutAfterTheDelayAndBackOnceItIsSteady) {
   Begin(5);
   down_ = {4};

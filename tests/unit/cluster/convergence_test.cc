@@ -96,6 +96,16 @@ TEST_F(ConvergenceTest, AReplicaThatIsBeingRebuiltNeitherLeadsNorBecomesTheOnlyO
   EXPECT_EQ(next(), (std::vector{kSelf, other.node}));
 }
 
+TEST_F(ConvergenceTest, AnOldCopyFoundsOnlyClassesThatAreNewerThanItsStart) {
+  Map(5, false);
+  Has(kMapGroup, Role::kLeader, {1, 2, 3, 4, 5});
+  ConvergenceInput input = Input();
+  input.forgotten_epoch = 2;
+  EXPECT_TRUE(PlanConvergence(input).create.at(0).returns);
+  input.forgotten_epoch = 1;
+  EXPECT_FALSE(PlanConvergence(input).create.at(0).returns);
+}
+
 TEST_F(ConvergenceTest, EachFounderMakesAllGroupsWithAllOfThemAndSaysSo) {
   Map(5, false);
   Has(kMapGroup, Role::kLeader, {1, 2, 3, 4, 5});
