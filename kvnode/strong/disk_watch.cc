@@ -2,11 +2,22 @@
 #include "kvnode/strong/disk_watch.h"
 
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
 #include "kvnode/base/logging.h"
 
 namespace metaring::strong {
+namespace {
+
+// A voter that answers, but is being probed, repaired or sent a snapshot.
+bool IsCatchingUp(const Shared& shared, const raft::Core& core, const raft::Progress& member) {
+  const bool lags = member.state() != raft::ProgressState::kReplicate || !member.counts();
+  return lags && member.reachable && member.silent_ticks < shared.host.options.election_ticks &&
+         core.configuration().IsVoter(member.node());
+}
+
+}  // namespace
 
 void DiskWatch::LookAtSpace() {
   const bool is_full = shared_.world.store.usage().Full() ||
@@ -90,16 +101,20 @@ bool DiskWatch::Yield(Group& group) {
   // A disk that has hung is distrusted for a while after it has recovered. It still has free space,
   // so it is better than a full one: a full leader that stayed would refuse every write.
   const bool is_full = shared_.DiskOf(shared_.host.self) == DiskState::kFull;
-  const auto rank = [this](const raft::Progress& member) {
-    return std::pair(!shared_.IsBlocked(member.node()), member.match());
+  const auto rank = [&](const raft::Progress& member) {
+    return std::tuple(core.Serves(member), !shared_.IsBlocked(member.node()), member.match());
   };
   const raft::Progress* heir = nullptr;  // the first of the best, which clients try next
   size_t better = 0;
   for (const raft::Progress& member : core.progress()) {
     const DiskState disk = shared_.DiskOf(member.node());
     const bool is_better = is_full ? disk != DiskState::kFull : disk == DiskState::kWell;
-    if (!core.Serves(member) || !is_better) continue;
+    // A full leader has trimmed its log and cannot spool a snapshot, so it cannot wait for a member
+    // to catch up.
+    const bool counts = core.Serves(member) || (is_full && IsCatchingUp(shared_, core, member));
+    if (!counts || !is_better) continue;
     ++better;
+    if (!member.counts() || member.state() == raft::ProgressState::kSnapshot) continue;
     if (heir == nullptr || rank(member) > rank(*heir)) heir = &member;
   }
   if (heir == nullptr || better < core.configuration().majority()) return false;

@@ -56,6 +56,15 @@ TEST_F(DiskWatchTest, WithoutAMajorityThatHasRoomItStaysAndSaysSo) {
   EXPECT_EQ(*cluster_.Get(1, ReadMode::kLease, "key"), "old");
 }
 
+TEST_F(DiskWatchTest, ASilentFollowerDoesNotCountAsHavingRoom) {
+  Found();
+  cluster_.Isolate(3);
+  cluster_.Run(5'000);
+  cluster_.node(1).store().full = true;
+  cluster_.Run(500);
+  EXPECT_EQ(RefusalOfPut(1), ErrorCode::kNoSpace);
+}
+
 TEST_F(DiskWatchTest, TheReservesOfAMajorityAreKeptForDeletes) {
   Found();
   cluster_.node(2).store().full = cluster_.node(3).store().full = true;

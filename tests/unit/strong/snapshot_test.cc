@@ -271,6 +271,23 @@ TEST(Snapshot, IsNotInstalledFromADamagedSpoolFile) {
   ExpectEqualData(cluster, 1, 3);
 }
 
+TEST(Snapshot, ALeaderThatIsTooFullToSendOneHandsOver) {
+  Cluster cluster(3, SmallLog());
+  cluster.node(1).spool().SetCapacity(0);
+  MissMuch(cluster);
+  cluster.Run(3'000);
+  cluster.node(1).store().full = true;
+  cluster.Run(500);
+  const auto refused = cluster.Put(1, "meanwhile", "x");
+  ASSERT_FALSE(refused);
+  EXPECT_EQ(refused.error().code, ErrorCode::kUnavailable);
+  cluster.Run(30'000);
+  ASSERT_EQ(cluster.Leader(), 2U);
+  EXPECT_TRUE(cluster.Put(2, "meanwhile", "x"));
+  cluster.Run(1'000);
+  ExpectEqualData(cluster, 2, 3);
+}
+
 TEST(Snapshot, NoWriteWaitsForTheSpool) {
   Cluster cluster(3, SmallLog());
   cluster.node(1).spool_held = true;
