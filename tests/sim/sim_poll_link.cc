@@ -4,9 +4,11 @@
 #include <algorithm>
 #include <memory>
 #include <utility>
+#include <vector>
 
 #include "kvnode/base/check.h"
 #include "kvnode/client/wire/wire_watch.h"
+#include "kvnode/cluster/groups.h"
 #include "kvnode/server/replicated/watch_poll.h"
 
 namespace metaring::sim {
@@ -23,12 +25,23 @@ Result<watch::PollReply> ServePoll(SimServer& node, wire::WatchSlotsRequest sent
   return client::FromWire(client::ToWire(std::move(reply)));
 }
 
+// Like a real client, the link does not keep asking nodes that were removed.
+std::vector<NodeId> PolledNodes(SimKeyspace& keyspace) {
+  if (const cluster::CurrentMap* const newest = keyspace.parts().map) {
+    return cluster::OtherNodes(*newest->Get(), NodeId());
+  }
+  std::vector<NodeId> nodes;
+  for (const auto& [id, node] : keyspace.parts().cluster.nodes) nodes.push_back(id);
+  return nodes;
+}
+
 }  // namespace
 
 watch::Peer SimPollLink::Choose(SlotId slot, std::span<const watch::Peer> tried) {
   watch::Peer& leader = leaders_[slot];
   if (leader == 0 || std::ranges::count(tried, leader) > 0) {
-    leader = 1 + random_.Below(keyspace_.parts().cluster.nodes.size());
+    const std::vector<NodeId> nodes = PolledNodes(keyspace_);
+    leader = nodes[random_.Below(nodes.size())].value();
   }
   return leader;
 }
