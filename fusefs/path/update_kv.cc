@@ -109,6 +109,7 @@ Result<client::TransactReply> UpdateKv::Transact(const client::Transaction& tran
   const bool needs_id = options_.request_id && (!committed_ || is_last_step);
   auto reply = needs_id ? TransactOnce(transaction) : PassingKv::Transact(transaction);
   if (!reply || !reply->succeeded) return reply;
+  if (committed_ && is_last_step) has_steps_ = false;
   committed_ = true;
   is_own_commit_ = !needs_id;
   written_.clear();
@@ -133,7 +134,8 @@ Result<client::TransactReply> UpdateKv::TransactOnce(const client::Transaction& 
                     /*closes=*/false));
     if (reply.succeeded) return reply;
     if (reply.failed_compare == 0) {
-      if (committed_) return Fail(IncompleteTruncation());
+      // A concurrent repeat has answered kUnknownOutcome, so the truncation may still finish.
+      if (committed_) return PassingKv::Transact(transaction);
       return Fail(ErrorCode::kConflict,
                   "an earlier request with this request id failed and changed nothing; use a new "
                   "request id");
@@ -166,8 +168,9 @@ Result<client::TransactReply> UpdateKv::SendAttempt(client::Transaction transact
   ASSIGN_OR_RETURN(client::TransactReply reply, PassingKv::Transact(transaction));
   const bool is_closed = !reply.succeeded && reply.failed_compare == 0;
   if (!is_closed) ++attempt_;
-  if (reply.succeeded) ++applied_attempts_;
-  if (options_.final_size && reply.failed_compare == kAttemptCompares - 1) has_steps_ = true;
+  if (!reply.succeeded && !committed_) {
+    has_steps_ = options_.final_size && reply.failed_compare == kAttemptCompares - 1;
+  }
   return reply;
 }
 
@@ -180,7 +183,7 @@ Result<bool> UpdateKv::Close() {
 }
 
 Status UpdateKv::CheckFinished() {
-  if (!has_steps_ || applied_attempts_ > 1) return {};
+  if (!has_steps_) return {};
   const Result<bool> has_last_step = Close();
   if (has_last_step && *has_last_step) return {};
   return Fail(IncompleteTruncation());

@@ -15,8 +15,8 @@
 // that ends in an error *closes* the next attempt with a transaction that cannot succeed. That
 // either reveals an earlier success or prevents a later one.
 //
-// A long truncation commits in steps. It announces that with an attempt that fails at its last
-// compare. Its first and its last step are attempts too, so a repeat can tell whether it finished.
+// A long truncation commits in steps. The attempt before its first step announces that by failing
+// at its last compare. The last step is an attempt too, so a repeat can tell whether it finished.
 #ifndef METARING_FUSEFS_PATH_UPDATE_KV_H_
 #define METARING_FUSEFS_PATH_UPDATE_KV_H_
 
@@ -79,8 +79,7 @@ class UpdateKv final : public client::PassingKv {
   std::optional<Expected> expected_;
   std::vector<client::Op> written_;  // the object records of the last commit
   uint64_t attempt_ = 0;             // the first whose outcome is unknown
-  int applied_attempts_ = 0;
-  bool has_steps_ = false;  // some execution has announced a long truncation
+  bool has_steps_ = false;           // a long truncation was announced, and is not known to be over
   bool committed_ = false;
   bool is_own_commit_ = false;  // known not to be the outcome of an earlier execution
   bool condition_failed_ = false;

@@ -346,6 +346,31 @@ TEST_F(FilesTest, ARepeatedLongTruncationSucceedsOnlyIfItsFileWasCut) {
   }
 }
 
+TEST_F(FilesTest, ALongTruncationThatIsOvertakenCanBeRepeated) {
+  ASSERT_OK(files_->Write("f", WriteMode::kAtOffset, int64_t{1} << 40, "end"));
+  SetAttrRequest cut;
+  cut.size = 5;
+  kv_.before_transaction = [&] { EXPECT_OK(other_->SetAttr("f", cut, Follow::kAll, Under(2))); };
+  EXPECT_OK(files_->SetAttr("f", cut, Follow::kAll, Under(1)));
+  EXPECT_OK(files_->SetAttr("f", cut, Follow::kAll, Under(1)));
+}
+
+TEST_F(FilesTest, ARepeatDoesNotStopALongTruncation) {
+  ASSERT_OK(files_->Write("f", WriteMode::kAtOffset, int64_t{1} << 40, "end"));
+  SetAttrRequest cut;
+  cut.size = 5;
+  bool was_repeated = false;
+  kv_.before_each_read = [&] {
+    const bool is_begun = other_->Stat("f", Follow::kAll)->inode.size < int64_t{1} << 40;
+    if (!is_begun || std::exchange(was_repeated, true)) return;
+    EXPECT_CODE(other_->SetAttr("f", cut, Follow::kAll, Under(1)), ErrorCode::kUnknownOutcome);
+  };
+  EXPECT_OK(files_->SetAttr("f", cut, Follow::kAll, Under(1)));
+  kv_.before_each_read = nullptr;
+  EXPECT_TRUE(was_repeated);
+  EXPECT_EQ(Content("f").size(), 5U);
+}
+
 TEST_F(FilesTest, TheLargestWriteIsOneTransactionAtEveryBlockSize) {
   for (const uint32_t block_bytes : {kBlockBytesMin, uint32_t{64} << 10, kBlockBytesMax}) {
     VolumeOptions options;
