@@ -117,11 +117,14 @@ class IncidentTest(RepairTest):
                        self._backup_options(subject), name)
             subject.allowed = subject.backed_up
 
-    def _volumes_are_readable(self):
-        """In every slot. A subject's files are in one directory, and so in only one of them."""
+    def _the_rest_is_readable(self):
+        """Old versions, and every slot of a volume: a subject's files are in only one of them."""
         try:
             for subject in self.those(lambda kind: kind.engine == 'volume'):
                 list(self.impatient.scan(subject.kind.name))
+            for subject in self.those(lambda kind: kind.has_history):
+                for key in KEYS:
+                    list(subject.access.keyspace.history(key))
         except OUTAGES:
             return False
         return True
@@ -137,7 +140,7 @@ class IncidentTest(RepairTest):
         def health_is_true():
             is_healthy = self.kvctl('health', '--cluster', status=None).returncode == 0
             failed = self.unwritable(self.subjects, 'checked') | self.unreadable(self.subjects)
-            return is_healthy == (not failed and self._volumes_are_readable())
+            return is_healthy == (not failed and self._the_rest_is_readable())
         wait_until(health_is_true, '`kvctl health --cluster` agrees with the requests')
         if is_reported:
             wait_until(lambda: self.kvctl('status', status=None).returncode == 1,
