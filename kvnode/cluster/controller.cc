@@ -25,7 +25,7 @@ Actions Controller::Step(const Observations& seen) {
   Actions actions;
   if (seen.view->epoch() != epoch_) TakeMap(seen);
   Listen(seen, actions);
-  if (start_epoch_ == INT64_MAX && IsMapConfirmed(*seen.view)) start_epoch_ = epoch_;
+  if (start_epoch_ == INT64_MAX && IsMapConfirmed(seen)) start_epoch_ = epoch_;
   Converge(seen, actions);
   Beat(seen, actions);
   if (groups_sleep_) Watch(seen, actions);
@@ -113,9 +113,10 @@ void Controller::Listen(const Observations& seen, Actions& actions) {
   }
 }
 
-// This node does not count, because its directory may be an old copy.
-bool Controller::IsMapConfirmed(const MapView& view) {
-  const std::vector<NodeId> control = ControlNodes(view.map());
+// By its leader, or by a majority without this node, whose directory may be an old copy.
+bool Controller::IsMapConfirmed(const Observations& seen) {
+  const std::vector<NodeId> control = ControlNodes(seen.view->map());
+  bool has_leader = seen.leads_map;
   size_t others = 0;
   size_t heard = 0;
   for (const NodeId node : control) {
@@ -123,9 +124,11 @@ bool Controller::IsMapConfirmed(const MapView& view) {
     if (peer == nullptr) continue;
     if (peer->map_epoch > epoch_) return false;
     ++others;
-    if (peer->map_epoch > 0) ++heard;
+    if (peer->map_epoch == 0) continue;
+    ++heard;
+    has_leader = has_leader || node == converged_.map_leader;
   }
-  return heard == others || 2 * heard > control.size();
+  return has_leader || heard == others || 2 * heard > control.size();
 }
 
 void Controller::Converge(const Observations& seen, Actions& actions) {

@@ -39,9 +39,12 @@ struct Converged {
   std::vector<strong::ClassId> founded;
   NodeReport report;
   int64_t took_ns = 0;  // how long the pass ran on the engine's loop
+  NodeId map_leader{};
 
   static Converged Of(const ConvergenceWork& work) {
-    return {work.Acts(), work.settled && work.counts.leaderless == 0, work.founded, work.report};
+    return {
+        work.Acts(),    work.settled && work.counts.leaderless == 0, work.founded, work.report, 0,
+        work.map_leader};
   }
 };
 
@@ -109,7 +112,7 @@ class Controller {
   PeerState* FindPeer(NodeId node);
   void TakeMap(const Observations& seen);
   void Listen(const Observations& seen, Actions& actions);
-  bool IsMapConfirmed(const MapView& view);
+  bool IsMapConfirmed(const Observations& seen);
   void Beat(const Observations& seen, Actions& actions);
   void BeatInTurn(const Observations& seen, Actions& actions);
   void Watch(const Observations& seen, Actions& actions);

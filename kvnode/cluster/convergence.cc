@@ -74,6 +74,7 @@ class Planner {
     founding_ = input_.view.epoch() == 1 && input_.view.map().nodes.size() == 1;
     if (founding_) founders_ = {input_.self};
     returns_ = Returns(0);
+    if (const auto status = input_.look(kMapGroup)) work_.map_leader = status->leader;
     PlanReplica(kMapGroup, raft::WriteAck::kMajority, ControlNodes(input_.view.map()));
   }
 

@@ -80,6 +80,7 @@ struct ConvergenceWork {
   // Of what was looked at for it, which are all groups of the map.
   ReplicaCounts counts;
   NodeReport report;  // but for nearly_full
+  NodeId map_leader;  // known only to control nodes
 
   // Whether there is work whose result shows within milliseconds.
   bool Acts() const {

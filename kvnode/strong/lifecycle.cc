@@ -140,7 +140,11 @@ void Lifecycle::Create(GroupId id, CreatedRecord created, StatusCallback done) {
     raft::Restored restored;
     restored.hard_state = created.hard_state;
     restored.damage = created.damage;
-    restored.damaged = restored.forgot = created.forgot;
+    // As in raft::Core::RolledBack, one of two voters still votes for the other.
+    const bool is_old_copy_of_pair =
+        created.configuration.voters() == 2 && created.damage == shared_.host.rollback_damage;
+    restored.damaged = created.forgot;
+    restored.forgot = created.forgot && !is_old_copy_of_pair;
     restored.configuration.configuration = created.configuration;
     Group& group = Insert(id, created.write_ack, raft::Restored(restored));
     group.hard_state_at = from;

@@ -4,7 +4,7 @@
 import shutil
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster_harness import LEADERS, REPLICAS, metaring
+from cluster_harness import DAMAGED, LEADERS, REPLICAS, metaring
 from harness import main, wait_until
 from repair_harness import (RepairTest, copy_directory, data_of, restore_directory, set_aside,
                             value_of)
@@ -83,11 +83,19 @@ class OldCopy(RepairTest):
         self.start_cluster()
         node = self.nodes[1]
         self.copy_and_go_on([node])
+        self.client.keyspace_create('sole', replicas=1)  # its lost slots keep the node damaged
+        self.kvctl('cluster', 'wait')
         node.kill()
         restore_directory(node)
         node.start().await_said('older copy')
-        self.await_healthy()
+        wait_until(lambda: 0 < self.cluster.status(node)[DAMAGED]
+                   == self.cluster.status(node)[REPLICAS] - self.cluster.ring_size - 1,
+                   'the other replicas are repaired')
         self.nodes[2].stop()
+        node.stop()
+        node.start()
+        self.put_all(count=FEW)
+        self.client.keyspace_create('earlier')
         self.client.keyspace_create('later', write_ack=metaring.WriteAck.ALL_IN_SYNC)
         self.keyspace = self.client.keyspace('later')
         self.put_all(count=FEW)

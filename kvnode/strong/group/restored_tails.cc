@@ -3,14 +3,13 @@
 
 namespace metaring::strong {
 
-bool RestoredTails::Add(Group& group) {
+void RestoredTails::Add(Group& group) {
   const raft::LogView& log = group.core.log();
   for (raft::LogIndex i = log.last_index(); i > group.core.commit_index(); i = raft::Previous(i)) {
     if (group.entries.Find(i)->entry.kind != EntryKind::kCommand) continue;
     last_commands_[group.id()] = {i, log.TermAt(i).value()};
-    return true;
+    return;
   }
-  return false;
 }
 
 std::optional<EntryId> RestoredTails::Find(const Group& group) const {

@@ -18,8 +18,8 @@ namespace metaring::strong {
 // One caller.
 class RestoredTails {
  public:
-  // At the start. False if the replica has no command behind its commit index.
-  bool Add(Group& group);
+  // At the start. Notes whether the replica has a command behind its commit index.
+  void Add(Group& group);
   // The last such command, while it is still in the log and not known to be committed.
   std::optional<EntryId> Find(const Group& group) const;
 

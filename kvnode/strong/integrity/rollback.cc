@@ -51,7 +51,6 @@ void RollbackWatch::Start() {
   shared_.UpdateTermIds();
   // The node may not have loaded its map yet, but its log shows the cluster version too.
   bool is_version_3 = shared_.host.uses_term_ids || !shared_.node.starts.empty();
-  bool has_tails = false;
   bool has_small_groups = false;
   for (auto& [id, group] : shared_.groups) {
     const raft::Configuration& members = group.core.configuration();
@@ -60,15 +59,15 @@ void RollbackWatch::Start() {
       shared_.host.rollback_damage = std::max(shared_.host.rollback_damage, group.damage);
     }
     is_version_3 = is_version_3 || raft::HasId(group.core.term());
-    if (shared_.tails.Add(group)) has_tails = true;
+    shared_.tails.Add(group);
     if (members.voters() <= 2 && members.IsVoter(shared_.host.self)) has_small_groups = true;
   }
   std::set<NodeId> peers = OtherMembers();
   for (const auto& [peer, heard] : shared_.node.heard) unheard_.insert(peer);
   if (is_version_3) RecordStart();
-  // A directory of version 2 may be a copy from before the upgrade.
-  const bool needs_answers =
-      (has_small_groups && shared_.ChecksAllowed()) || (has_tails && is_version_3);
+  // A node without small groups may be about to found some again. A directory of version 2 may be a
+  // copy from before the upgrade.
+  const bool needs_answers = is_version_3 || (has_small_groups && shared_.ChecksAllowed());
   if (!needs_answers || peers.empty()) return EndWait();
   shared_.awaited = std::move(peers);
   wait_ends_ns_ = shared_.Now() + kVerdictWaitNanos;

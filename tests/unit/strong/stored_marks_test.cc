@@ -81,6 +81,38 @@ TEST_F(StoredMarks, AnOldCopyThatOutgrewItsLossAndRestartedIsNoticed) {
   EXPECT_EQ(Rollbacks(second), 1U);
 }
 
+TEST_F(StoredMarks, AnOldCopyDoesNotLeadAGroupThatItFoundsBeforeItIsNoticed) {
+  constexpr GroupId kSole = GroupOf(ClassId(2), SlotId(7));
+  WriteAndStoreMarks("old");
+  TrimLogs({second});  // so that the image has no uncommitted tail
+  const NodeImage image = ImageOf(second);
+  WriteAndStoreMarks("new");
+  Stop(second);
+  Restore(second, image);
+  cluster.node(second).Start();
+  Engine& engine = cluster.engine(second);
+  engine.CreateGroup(kSole, raft::WriteAck::kMajority,
+                     raft::Configuration::OfVoters({NodeId(second)}), [](const Status&) {});
+  ASSERT_TRUE(cluster.RunUntil([&] { return Rollbacks(second) == 1; }));
+  EXPECT_EQ(engine.Look(kSole)->term, raft::Term());
+  EXPECT_TRUE(engine.Look(kSole)->stopped);
+}
+
+TEST_F(StoredMarks, AnOldCopyThatFoundsAPairAgainVotesForTheOther) {
+  constexpr GroupId kPair = GroupOf(ClassId(2), SlotId(8));
+  const NodeImage image = ImageOf(second);
+  WriteAndStoreMarks("new");
+  Stop(second);
+  Restore(second, image);
+  cluster.node(second).Start();
+  ASSERT_TRUE(cluster.RunUntil([&] { return Rollbacks(second) == 1; }));
+  const auto voters = raft::Configuration::OfVoters({NodeId(second), NodeId(third)});
+  const auto ignore = [](const Status&) {};
+  cluster.engine(second).RecreateGroup(kPair, raft::WriteAck::kMajority, voters, ignore);
+  cluster.engine(third).CreateGroup(kPair, raft::WriteAck::kMajority, voters, ignore);
+  EXPECT_EQ(cluster.Leader(kPair), third);
+}
+
 // `second` and `third` form a group, and have images that lack its last write.
 class OldPair : public StoredMarks {
  protected:
