@@ -25,7 +25,6 @@ Actions Controller::Step(const Observations& seen) {
   Actions actions;
   if (seen.view->epoch() != epoch_) TakeMap(seen);
   Listen(seen, actions);
-  if (start_epoch_ == INT64_MAX && IsMapConfirmed(seen)) start_epoch_ = epoch_;
   Converge(seen, actions);
   Beat(seen, actions);
   if (groups_sleep_) Watch(seen, actions);
@@ -115,6 +114,10 @@ void Controller::Listen(const Observations& seen, Actions& actions) {
 
 // By its leader, or by a majority without this node, whose directory may be an old copy.
 bool Controller::IsMapConfirmed(const Observations& seen) {
+  const auto is_ahead = [this](const PeerState& peer) { return peer.map_epoch > epoch_; };
+  if (std::ranges::any_of(peers_, is_ahead)) return false;
+  // Another node has noticed the copy, so a map without one is old.
+  if (converged_.rollbacks > 0 && seen.view->map().nodes.size() == 1) return false;
   const std::vector<NodeId> control = ControlNodes(seen.view->map());
   bool has_leader = seen.leads_map;
   size_t others = 0;
@@ -122,7 +125,6 @@ bool Controller::IsMapConfirmed(const Observations& seen) {
   for (const NodeId node : control) {
     const PeerState* const peer = FindPeer(node);
     if (peer == nullptr) continue;
-    if (peer->map_epoch > epoch_) return false;
     ++others;
     if (peer->map_epoch == 0) continue;
     ++heard;
@@ -134,12 +136,17 @@ bool Controller::IsMapConfirmed(const Observations& seen) {
 void Controller::Converge(const Observations& seen, Actions& actions) {
   if (seen.converged) {
     if (seen.converged->report != converged_.report) news_beats_ = kNewsBeats;
+    if (seen.converged->rollbacks != converged_.rollbacks) start_epoch_ = INT64_MAX;
     converged_ = *seen.converged;
     converging_ = false;
     // A pass blocks the engine's loop. With many groups or little CPU, passes would otherwise
     // follow each other without a gap and starve both clients and the moves that they wait for.
     rest_until_ns_ = seen.now_ns + std::min(3 * converged_.took_ns, limits_.converge_every_ns);
     made_[self_] = {converged_.founded.begin(), converged_.founded.end()};
+  }
+  if (start_epoch_ == INT64_MAX && IsMapConfirmed(seen)) {
+    start_epoch_ = epoch_;
+    if (converged_.rollbacks > 0) converged_epoch_ = 0;  // the next pass stores it
   }
   // In a large cluster most nodes that are unsettled only wait for others.
   const int64_t soon_ns = limits_.converge_soon_ns * (hears_all_ ? 1 : 5);
@@ -157,7 +164,8 @@ void Controller::Converge(const Observations& seen, Actions& actions) {
   });
   const bool asks_if_left = seen.now_ns >= ask_at_ns_;
   if (asks_if_left) ask_at_ns_ = seen.now_ns + limits_.converge_every_ns;
-  actions.converge = Actions::Converge{map_is_stale, asks_if_left, start_epoch_};
+  actions.converge =
+      Actions::Converge{map_is_stale, asks_if_left, start_epoch_, converged_.rollbacks};
 }
 
 void Controller::Beat(const Observations& seen, Actions& actions) {

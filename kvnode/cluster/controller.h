@@ -40,6 +40,7 @@ struct Converged {
   NodeReport report;
   int64_t took_ns = 0;  // how long the pass ran on the engine's loop
   NodeId map_leader{};
+  uint64_t rollbacks = 0;  // as in strong::EngineCounters
 
   static Converged Of(const ConvergenceWork& work) {
     return {
@@ -78,6 +79,12 @@ struct Actions {
     // No earlier process of this node had a newer map. Unknown until enough control nodes are
     // heard.
     int64_t start_epoch = INT64_MAX;
+    uint64_t rollbacks = 0;  // known when it was confirmed
+
+    // An unnoticed old copy may have confirmed its old map, alone or with a lagging node.
+    int64_t StartEpochAfter(uint64_t noticed) const {
+      return noticed == rollbacks ? start_epoch : INT64_MAX;
+    }
   };
   std::vector<NodeId> beat;
   std::optional<NodeId> fetch_map_from;

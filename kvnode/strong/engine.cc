@@ -168,8 +168,8 @@ void Engine::RecreateGroup(GroupId id, raft::WriteAck write_ack,
   parts_->lifecycle.Create(id, {write_ack, damage, {}, configuration, true}, std::move(done));
 }
 
-bool Engine::IsRolledBack() const {
-  return parts_->shared.rolled_back;
+std::optional<int64_t> Engine::ForgottenEpoch(int64_t start_epoch) {
+  return parts_->rollback.ForgottenEpoch(start_epoch);
 }
 
 void Engine::Campaign(GroupId id) {

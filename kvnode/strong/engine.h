@@ -75,8 +75,10 @@ class Engine {
   // was in that.
   void RecreateGroup(GroupId id, raft::WriteAck write_ack, const raft::Configuration& configuration,
                      StatusCallback done);
-  // Whether the data directory has turned out to be an old copy (integrity/rollback.h).
-  bool IsRolledBack() const;
+  // If the data directory has ever turned out to be an old copy (integrity/rollback.h): the newest
+  // map epoch that the node can have acted on in the time that it lost. That is the first
+  // `start_epoch` below INT64_MAX since then, which is stored.
+  std::optional<int64_t> ForgottenEpoch(int64_t start_epoch);
   // Has a replica that knows no leader campaign now, instead of after its timeout.
   void Campaign(GroupId id);
   // The group has no member here any more: its data goes. Answered when that is durable.

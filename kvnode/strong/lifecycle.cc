@@ -116,22 +116,25 @@ void Lifecycle::Create(GroupId id, CreatedRecord created, StatusCallback done) {
     created.damage = raft::RepairId();
     created.forgot = false;
   }
-  if (shared_.rolled_back) {
-    // The replica may have been here in the time that this node has forgotten.
-    const uint64_t floor = shared_.node.incarnation >> kEraShift << kEraShift;
-    created.damage = std::max(created.damage, raft::RepairId(floor + 1));
+  const bool joins = created.configuration.members().empty();
+  if (shared_.WasOldCopy()) {
+    // The replica may have been here in the time that this node has forgotten. A later move gets
+    // the next number, so that a restart does not take it for the repair after the rollback.
+    const uint64_t later = joins && !shared_.rolled_back ? 1 : 0;
+    created.damage =
+        std::max(created.damage, raft::RepairId(shared_.host.rollback_damage.value() + later));
   }
   if (*former) {
     // A leader may still count what the former replica had.
     created.damage = std::max(created.damage, raft::RepairId((*former)->damage.value() + 1));
     created.hard_state = (*former)->hard_state;
-    // The erased log may have held the entries that removed other members. With an empty log this
-    // replica would vote for one of those, and the group would have two leaders. It therefore joins
-    // like a replica on a new disk, which votes only after a leader has brought it up to date.
-    const bool rejoins = created.configuration.members().empty() &&
-                         created.hard_state.term != raft::Term() && !discarded_.contains(id);
-    if (rejoins && !std::exchange(created.forgot, true)) rejoined_[id] = created.damage;
   }
+  // An erased or forgotten log may have held the entries that removed other members. With an empty
+  // log this replica would vote for one of those, and the group would have two leaders. So it joins
+  // like a replica on a new disk, which votes only after a leader has brought it up to date.
+  const bool may_have_voted = created.hard_state.term != raft::Term() || shared_.WasOldCopy();
+  const bool rejoins = joins && may_have_voted && !discarded_.contains(id);
+  if (rejoins && !std::exchange(created.forgot, true)) rejoined_[id] = created.damage;
   discarded_.erase(id);
   coming_[id] = std::move(done);
   const log::Lsn from = shared_.stage.end();
@@ -140,9 +143,11 @@ void Lifecycle::Create(GroupId id, CreatedRecord created, StatusCallback done) {
     raft::Restored restored;
     restored.hard_state = created.hard_state;
     restored.damage = created.damage;
-    // As in raft::Core::RolledBack, one of two voters still votes for the other.
-    const bool is_old_copy_of_pair =
-        created.configuration.voters() == 2 && created.damage == shared_.host.rollback_damage;
+    // As in raft::Core::RolledBack, one of two voters still votes for the other. On a replaced
+    // disk it must not: the other founder may have been removed long ago.
+    const bool is_old_copy_of_pair = created.configuration.voters() == 2 &&
+                                     created.damage == shared_.host.rollback_damage &&
+                                     shared_.options.numbers_from == 0;
     restored.damaged = created.forgot;
     restored.forgot = created.forgot && !is_old_copy_of_pair;
     restored.configuration.configuration = created.configuration;

@@ -23,8 +23,8 @@ class Lifecycle {
   void Restore(GroupId id, RecoveredGroup& recovered);
   // `created` is of this life alone; what is known here of a former one is added.
   void Create(GroupId id, CreatedRecord created, StatusCallback done);
-  // Whether the replica's only damage, if any, is that it replaces one that was erased here. That
-  // is part of a normal move and is not reported.
+  // Whether the replica's only damage, if any, is that it may replace one that this node erased or
+  // forgot. That is part of a normal move and is not reported.
   bool IsRejoining(const Group& group) const;
   // Starts the groups that splits have created, once their records are flushed (group/split.h).
   void StartChildren();

@@ -114,6 +114,7 @@ Status LogShape::VisitNode(const log::Record& record) {
   node_.support = std::max(node_.support, node.support);
   node_.starts = std::move(node.starts);
   node_.heard = std::move(node.heard);
+  node_.forgotten_epoch = node.forgotten_epoch;
   node_at_ = record.begin;
   return {};
 }

@@ -92,10 +92,9 @@ class OldCopy(RepairTest):
                    == self.cluster.status(node)[REPLICAS] - self.cluster.ring_size - 1,
                    'the other replicas are repaired')
         self.nodes[2].stop()
+        self.put_all(count=FEW)
         node.stop()
         node.start()
-        self.put_all(count=FEW)
-        self.client.keyspace_create('earlier')
         self.client.keyspace_create('later', write_ack=metaring.WriteAck.ALL_IN_SYNC)
         self.keyspace = self.client.keyspace('later')
         self.put_all(count=FEW)

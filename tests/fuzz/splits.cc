@@ -37,7 +37,7 @@ void RunInput(ByteView input) {
 std::vector<Bytes> Seeds() {
   const GroupId child(0x1000007);
   return {
-      strong::EncodeNode({1, {}, Bytes(log::kStartBytes, 1), {{NodeId(2), {}}}}),
+      strong::EncodeNode({1, {}, Bytes(log::kStartBytes, 1), {{NodeId(2), {}}}, 7}),
       strong::EncodeSplit(
           {KeyspaceId(5), child, raft::Configuration::OfVoters({NodeId(2)}), {raft::RepairId(3)}}),
       strong::SplitMarkerKey(GroupId(0x30007), KeyspaceId(5)) + strong::SplitMarkerValue(child)};

@@ -116,14 +116,16 @@ void SimMembers::Converge(SimNode& node, cluster::Actions::Converge how) {
     return status;
   };
   const auto is_alive = [&](NodeId peer) { return !process.controller.missing().contains(peer); };
+  const uint64_t rollbacks = node.engine().counters().rollbacks;
   cluster::ConvergenceWork work = cluster::PlanConvergence(
       {*member.view, node.id(), look, is_alive, how.map_is_stale, how.asks_if_left,
-       node.engine().IsRolledBack() ? std::optional(how.start_epoch) : std::nullopt});
+       node.engine().ForgottenEpoch(how.StartEpochAfter(rollbacks))});
   std::erase_if(work.create, [&](const cluster::ConvergenceWork::NewReplica& each) {
     return !cluster::MayCreateReplica(node.engine(), member.view->map(), each.group);
   });
   PerformConvergence(node.engine(), *member.view, work, [](GroupId) {});
   process.converged = cluster::Converged::Of(work);
+  process.converged->rollbacks = rollbacks;
   if (!cluster::AdvanceSplits(node.engine(), member.view->map())) process.converged->acted = true;
   process.report = work.report;
   process.founded.clear();

@@ -363,7 +363,8 @@ void Member::ConvergeIn(strong::Engine& engine, cluster::Actions::Converge how, 
   cluster::ConvergenceInput input = InputOf(engine, *view);
   input.map_is_stale = how.map_is_stale;
   input.asks_if_left = how.asks_if_left;
-  if (engine.IsRolledBack()) input.forgotten_epoch = how.start_epoch;
+  const uint64_t rollbacks = engine.counters().rollbacks;
+  input.forgotten_epoch = engine.ForgottenEpoch(how.StartEpochAfter(rollbacks));
   ConvergenceWork work = PlanConvergence(input);
   work.report.nearly_full = nearly_full;
   work.report.eventual = eventual_->summary().report;
@@ -381,6 +382,7 @@ void Member::ConvergeIn(strong::Engine& engine, cluster::Actions::Converge how, 
   });
   GiveUpLost(engine, *view);
   cluster::Converged converged = cluster::Converged::Of(work);
+  converged.rollbacks = rollbacks;
   if (!cluster::AdvanceSplits(engine, view->map())) converged.acted = true;
   if (!EraseDropped(engine, *view)) converged.acted = true;
   std::vector<cluster::PeerLinkStatus> refused = links_->Look();

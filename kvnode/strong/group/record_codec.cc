@@ -195,6 +195,9 @@ Bytes EncodeNode(const NodeRecord& record) {
     AppendVarint(raw, node.value());
     heard.AppendTo(raw);
   }
+  if (record.forgotten_epoch == 0) return raw;
+  AppendVarint(raw, NodeId().value());
+  AppendVarint(raw, static_cast<uint64_t>(record.forgotten_epoch));
   return raw;
 }
 
@@ -207,7 +210,11 @@ Result<NodeRecord> DecodeNode(ByteView raw) {
   record.starts = reader.LengthPrefixed();
   while (reader.ok() && !reader.Done()) {
     const NodeId node(reader.Varint());
-    record.heard[node] = log::HeardMark::Parse(reader);
+    if (node == NodeId()) {
+      record.forgotten_epoch = static_cast<int64_t>(reader.Varint());
+    } else {
+      record.heard[node] = log::HeardMark::Parse(reader);
+    }
   }
   if (!reader.ok() || record.starts.empty() || record.starts.size() % log::kStartBytes != 0) {
     return Damaged("node state");

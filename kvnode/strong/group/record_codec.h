@@ -13,7 +13,7 @@
 //   kDestroyed     = (nothing)
 //   kNode          = incarnation(varint) support_epoch(varint) marks?     group 0, of the node
 //   marks          = length(varint) starts (node(varint) heard_mark)*     log/mark.h; only from
-//                                                                         cluster version 3 on
+//                    (00 forgotten_epoch(varint))?                        cluster version 3 on
 //   configuration  = count(varint) member*, ordered by node
 //   member         = node(varint) flags(u8: 1 learner, 2 out of sync)
 //
@@ -88,6 +88,7 @@ struct NodeRecord {
   raft::SupportEpoch support;
   Bytes starts{};                            // of this node; empty below cluster version 3
   std::map<NodeId, log::HeardMark> heard{};  // of its peers; stored only together with starts
+  int64_t forgotten_epoch = 0;               // Engine::ForgottenEpoch, or 0; stored likewise
 };
 
 Bytes EncodeEntry(const EntryRecord& entry);

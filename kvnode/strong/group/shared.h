@@ -43,6 +43,8 @@ struct Shared {
   void UpdateTermIds();
   // Enables the store's value files once EngineOptions::allows_value_files holds.
   void UpdateValueFiles();
+  // Whether this or an earlier process has learned that the data directory is an old copy.
+  bool WasOldCopy() const { return host.rollback_damage != raft::RepairId(); }
   // Stages `node` with a new incarnation, epoch or start.
   void StageNode();
   // Stages `node` again, with nothing new but its peers' marks.

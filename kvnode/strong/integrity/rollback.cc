@@ -43,6 +43,9 @@ RollbackWatch::RollbackWatch(Shared& shared, SupportDriver& support,
       campaign_(std::move(campaign)) {
   shared.host.holds_small_groups = true;
   own_.era = shared.node.incarnation >> kEraShift;
+  if (own_.era > shared.options.numbers_from >> kEraShift) {
+    shared.host.rollback_damage = raft::RepairId((own_.era << kEraShift) + 1);
+  }
   own_.process = (shared.options.seed ^ static_cast<uint64_t>(shared.Now())) & INT64_MAX;
   own_.opened = own_.durable = shared.world.log.durable().value();
 }
@@ -242,6 +245,21 @@ void RollbackWatch::Receive(NodeId from, const RollbackNotice& notice) {
   StartEra(std::max(notice.era_heard, shared_.node.incarnation >> kEraShift) + 1);
 }
 
+std::optional<int64_t> RollbackWatch::ForgottenEpoch(int64_t start_epoch) {
+  if (!shared_.WasOldCopy()) return std::nullopt;
+  if (shared_.node.forgotten_epoch != 0) return shared_.node.forgotten_epoch;
+  // Cluster version 2 cannot store the epoch, so every restart would count as another rollback.
+  shared_.UpdateTermIds();
+  if (!shared_.rolled_back && !shared_.host.uses_term_ids) return std::nullopt;
+  if (start_epoch != INT64_MAX && !shared_.failed) {
+    shared_.node.forgotten_epoch = start_epoch;
+    shared_.StageNode();
+    shared_.stage.Mark([] {});
+    shared_.Schedule();
+  }
+  return start_epoch;
+}
+
 void RollbackWatch::StartEra(uint64_t era) {
   starting_era_ = shared_.rolled_back = shared_.scrub_soon = true;
   const uint64_t floor = era << kEraShift;
@@ -255,6 +273,7 @@ void RollbackWatch::StartEra(uint64_t era) {
     stage_facts_(group);
     shared_.Touch(group);
   }
+  shared_.node.forgotten_epoch = 0;
   EndWait();
   support_.StartAbove(floor);
   shared_.stage.Mark([this, era] {

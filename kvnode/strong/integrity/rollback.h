@@ -46,6 +46,7 @@ class RollbackWatch {
   // False: the sender was rolled back, and its message must be dropped.
   bool Judge(NodeId from, const LogMark& mark);
   void Receive(NodeId from, const RollbackNotice& notice);
+  std::optional<int64_t> ForgottenEpoch(int64_t start_epoch);  // see Engine
   // In each round, before messages are sent. Returns when it wants the next one.
   std::optional<int64_t> Run();
 

@@ -67,6 +67,25 @@ TEST_F(ControllerTest, TheStartEpochIsThatOfTheFirstMapThatOthersConfirm) {
   EXPECT_EQ(after_sign(3, 9, 9), 8);
 }
 
+TEST_F(ControllerTest, TheStartEpochIsConfirmedAgainAfterARollback) {
+  Begin(3);
+  const auto step = [this](uint64_t rollbacks, int64_t its_epoch, int64_t own_epoch) {
+    state_.map.epoch = own_epoch;
+    Observations seen;
+    seen.view = std::make_shared<const MapView>(state_);
+    seen.now_ns = now_ns_ += 2'000'000'000;
+    seen.signs = {{NodeId(2), now_ns_, its_epoch}};
+    seen.converged.emplace().rollbacks = rollbacks;
+    seen.converged->map_leader = NodeId(2);
+    return controller_.Step(seen).converge.value();
+  };
+  step(0, 5, 5);
+  EXPECT_EQ(step(0, 5, 5).StartEpochAfter(0), 5);
+  EXPECT_EQ(step(0, 5, 5).StartEpochAfter(1), INT64_MAX);
+  EXPECT_EQ(step(1, 8, 5).StartEpochAfter(1), INT64_MAX);
+  EXPECT_EQ(step(1, 8, 8).StartEpochAfter(1), 8);
+}
+
 TEST_F(ControllerTest, ANodeIsOutAfterTheDelayAndBackOnceItIsSteady) {
   Begin(5);
   down_ = {4};

@@ -29,6 +29,16 @@ TEST(RecordCodec, EntriesComeBack) {
   EXPECT_EQ(entry->payload, "body");
 }
 
+TEST(RecordCodec, TheForgottenEpochIsStoredOnlyFromClusterVersion3On) {
+  NodeRecord node{1, raft::SupportEpoch(2), {}, {}, 7};
+  EXPECT_EQ(EncodeNode(node), "\x01\x02");
+  node.starts = Bytes(log::kStartBytes, 's');
+  const Bytes raw = "\x01\x02\x10" + node.starts + Bytes{0, 7};
+  EXPECT_EQ(EncodeNode(node), raw);
+  EXPECT_EQ(DecodeNode(raw).value().forgotten_epoch, 7);
+  EXPECT_FALSE(DecodeNode(raw.substr(0, raw.size() - 1)));
+}
+
 TEST(RecordCodec, NoPrefixOfARecordDecodes) {
   CreatedRecord created;
   created.write_ack = raft::WriteAck::kAllInSync;

@@ -113,6 +113,83 @@ TEST_F(StoredMarks, AnOldCopyThatFoundsAPairAgainVotesForTheOther) {
   EXPECT_EQ(cluster.Leader(kPair), third);
 }
 
+// `second` has just started from an old copy.
+class StartedCopy : public StoredMarks {
+ protected:
+  StartedCopy() { RollBack(); }
+
+  void RollBack() {
+    const NodeImage image = ImageOf(second);
+    WriteAndStoreMarks("new");
+    Stop(second);
+    Restore(second, image);
+    cluster.node(second).Start();
+  }
+  bool AwaitNotice() {
+    return cluster.RunUntil([&] { return Rollbacks(second) == 1; });
+  }
+  void Restart() {
+    cluster.Run(3'000);
+    Stop(second);
+    cluster.node(second).Start();
+  }
+  void Create(uint64_t node, GroupId group, const raft::Configuration& voters) {
+    cluster.engine(node).CreateGroup(group, raft::WriteAck::kMajority, voters,
+                                     [](const Status&) {});
+  }
+  raft::Configuration All() const {
+    return raft::Configuration::OfVoters({NodeId(leader), NodeId(second), NodeId(third)});
+  }
+};
+
+TEST_F(StartedCopy, RemembersItsForgottenEpochUntilTheNextRollback) {
+  ASSERT_TRUE(AwaitNotice());
+  Restart();
+  ASSERT_FALSE(Look(second).damaged);
+  EXPECT_EQ(cluster.engine(second).ForgottenEpoch(INT64_MAX), INT64_MAX);
+  EXPECT_EQ(cluster.engine(second).ForgottenEpoch(7), 7);
+  Restart();
+  EXPECT_EQ(cluster.engine(second).ForgottenEpoch(INT64_MAX), 7);
+  EXPECT_EQ(cluster.engine(second).ForgottenEpoch(9), 7);
+  RollBack();
+  ASSERT_TRUE(AwaitNotice());
+  EXPECT_EQ(cluster.engine(second).ForgottenEpoch(9), 9);
+  EXPECT_EQ(cluster.engine(third).ForgottenEpoch(9), std::nullopt);
+}
+
+TEST_F(StartedCopy, DoesNotVoteInAGroupThatItJoinsAfterItsRepairAndARestart) {
+  constexpr GroupId kJoined = GroupOf(ClassId(2), SlotId(7));
+  ASSERT_TRUE(AwaitNotice());
+  Restart();
+  ASSERT_FALSE(Look(second).damaged);
+  Create(second, kJoined, {});
+  Create(third, kJoined, All());
+  cluster.Run(10'000);
+  EXPECT_EQ(cluster.engine(third).Look(kJoined)->leader, NodeId());
+  Create(leader, kJoined, All());
+  EXPECT_TRUE(cluster.Put(cluster.Leader(kJoined), "key", "value", kJoined));
+}
+
+TEST_F(StartedCopy, DoesNotVoteForTheOtherFounderOfAPairThatWasOnAReplacedDisk) {
+  constexpr GroupId kPair = GroupOf(ClassId(2), SlotId(8));
+  const auto recreate = [&](GroupId group, const raft::Configuration& voters) {
+    cluster.engine(second).RecreateGroup(group, raft::WriteAck::kMajority, voters,
+                                         [](const Status&) {});
+  };
+  Stop(second);
+  cluster.node(second).ReplaceDisks();
+  cluster.node(second).Start();
+  recreate(kGroup, All());
+  cluster.Run(3'000);
+  RollBack();
+  ASSERT_TRUE(AwaitNotice());
+  const auto founders = raft::Configuration::OfVoters({NodeId(second), NodeId(third)});
+  recreate(kPair, founders);
+  Create(third, kPair, founders);
+  cluster.Run(10'000);
+  EXPECT_EQ(cluster.engine(third).Look(kPair)->leader, NodeId());
+}
+
 // `second` and `third` form a group, and have images that lack its last write.
 class OldPair : public StoredMarks {
  protected:
