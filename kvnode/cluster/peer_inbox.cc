@@ -11,6 +11,19 @@
 #include "kvnode/client/wire/wire_admin.h"
 
 namespace metaring::cluster {
+namespace {
+
+// A removed node cannot regain trust by claiming another id.
+bool IsUnknownPeer(const MapView& view, const rpc::Identity& peer, NodeId from) {
+  if (from == NodeId() || view.Find(from) != nullptr) return false;
+  if (peer.role == rpc::Role::kNone) return true;
+  const auto was_removed = [&](const placement::ClusterNode& node) {
+    return node.name == peer.name && node.state == placement::NodeState::kRemoved;
+  };
+  return peer.role == rpc::Role::kNode && std::ranges::none_of(view.map().nodes, was_removed);
+}
+
+}  // namespace
 
 PeerInbox::PeerInbox(PeerInboxOptions options, Parts parts)
     : options_(std::move(options)), parts_(std::move(parts)) {}
@@ -111,6 +124,10 @@ Result<wire::HeartbeatReply> PeerInbox::Heartbeat(const rpc::Identity& peer,
     return Fail(ErrorCode::kInvalidArgument, "node_id and map_epoch: must not be negative");
   }
   const NodeId from(static_cast<uint64_t>(request.node_id));
+  const auto view = parts_.map.Get();
+  if (view != nullptr && CheckCluster(request.cluster_id) && IsUnknownPeer(*view, peer, from)) {
+    parts_.presence.NoteUnknown({from, peer.name, request.peer_address, request.map_epoch});
+  }
   RETURN_IF_ERROR(Admit(peer, {request.cluster_id, from, options_.self, request.map_epoch,
                                static_cast<uint64_t>(request.directory), request.replaced_epoch,
                                placement::ClusterVersionOf(request.cluster_version_max)}));

@@ -53,7 +53,9 @@ Status CheckIdentity(const wire::IdentifyReply& reply, const std::string& cluste
                 fmt::format("the node at {} belongs to cluster {}, not {}", meant.address,
                             Escaped(reply.cluster_id), cluster_id));
   }
-  if (reply.node_id != static_cast<int64_t>(meant.node.value()) || reply.node_name != meant.name) {
+  // Over plain text, the name of an UnknownPeer is not known.
+  const bool has_name = meant.name.empty() || reply.node_name == meant.name;
+  if (reply.node_id != static_cast<int64_t>(meant.node.value()) || !has_name) {
     return Fail(
         ErrorCode::kFormatMismatch,
         fmt::format("the node at {} is node {} \"{}\", not {} \"{}\"", meant.address, reply.node_id,

@@ -37,7 +37,15 @@ struct Whereabouts {
   friend bool operator==(const Whereabouts&, const Whereabouts&) = default;
 };
 
-// Thread-safe. Its bound is that of the map: only nodes that are in it are noted.
+// A node of this cluster that sent a heartbeat, but is not in this node's map.
+struct UnknownPeer {
+  NodeId node;
+  std::string name;  // of its certificate; empty over plain text
+  std::string peer_address;
+  int64_t map_epoch = 0;
+};
+
+// Thread-safe. It holds only the nodes of the map, and the last unknown peer.
 class Presence {
  public:
   void Heard(NodeId node, int64_t at_ns, int64_t map_epoch) {
@@ -56,6 +64,15 @@ class Presence {
     taken.reserve(signs.size());
     for (const auto& [node, sign] : signs) taken.push_back(sign);
     return taken;
+  }
+
+  void NoteUnknown(UnknownPeer peer) {
+    const MutexLock lock(mutex_);
+    unknown_ = std::move(peer);
+  }
+  std::optional<UnknownPeer> TakeUnknown() {
+    const MutexLock lock(mutex_);
+    return std::exchange(unknown_, std::nullopt);
   }
 
   void IsAt(NodeId node, Whereabouts where) {
@@ -136,6 +153,7 @@ class Presence {
   mutable Mutex mutex_;
   std::optional<std::vector<NodeId>> silent_ GUARDED_BY(mutex_);
   std::optional<std::set<NodeId>> told_silent_ GUARDED_BY(mutex_);
+  std::optional<UnknownPeer> unknown_ GUARDED_BY(mutex_);
   std::unordered_map<NodeId, Sign> signs_ GUARDED_BY(mutex_);
   std::map<NodeId, Whereabouts> whereabouts_ GUARDED_BY(mutex_);
   std::map<NodeId, Statement> statements_ GUARDED_BY(mutex_);

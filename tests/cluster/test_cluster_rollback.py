@@ -53,6 +53,42 @@ class OldCopy(RepairTest):
         self.await_verified()
         self.assert_survives_loss_of_another(node)
 
+    def test_a_copy_from_a_cluster_of_one_node_stops(self):
+        self.start_cluster(count=1)
+        node = self.nodes[0]
+        self.put_all('old', count=FEW)
+        node.stop()
+        copy_directory(node)
+        node.start()
+        self.add_node()
+        self.add_node()
+        self.kvctl('cluster', 'wait')
+        self.put_all(count=FEW)
+        node.kill()
+        restore_directory(node)
+        self.assertIn('heard from node', node.refuse(status=70))
+        self.assertIn('OLD_COPY', node.refuse())
+        self.assertTrue((data_of(node) / 'OLD_COPY').exists())
+        shutil.rmtree(data_of(node))
+        node.start()
+        self.await_verified()
+        self.assert_all(count=FEW)
+
+    def test_a_copy_whose_peers_were_all_replaced_is_noticed(self):
+        self.start_cluster()
+        node = self.nodes[0]
+        self.copy_and_go_on([node])
+        for old in (2, 3):
+            self.add_node()
+            self.kvctl('cluster', 'remove', old, '--yes', '--wait')
+            self.nodes[old - 1].kill()
+        self.put_all('new', count=FEW)
+        node.kill()
+        restore_directory(node)
+        node.start().await_said('older copy')
+        self.await_verified()
+        self.assert_all('new', count=FEW)
+
     def test_a_copy_does_not_found_a_keyspace_again(self):
         self.start_cluster()
         current, restored, lagging = self.nodes

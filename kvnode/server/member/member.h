@@ -160,7 +160,9 @@ class Member : private cluster::PeerEvents {
   void CheckDisk(int64_t now_ns);
   void Compare();
   std::vector<NodeId> AskedNodes() const;
-  void SetPeers();
+  // `unknown` gets a link too, until the map changes.
+  void SetPeers(const cluster::UnknownPeer* unknown = nullptr);
+  void FollowUnknownPeer();
   void TellAddresses();
   // On the loop.
   void ConvergeIn(strong::Engine& engine, cluster::Actions::Converge how, bool nearly_full);

@@ -91,6 +91,7 @@ void Member::TendOnce() {
   SetPeers();
   CheckDisk(now_ns);
   Control(now_ns);
+  FollowUnknownPeer();
   Compare();
   TellAddresses();
   replicated_->Tend();
@@ -115,14 +116,14 @@ void Member::TakeFetched() {
   if (fetched) keeper_->Take(*std::move(fetched));
 }
 
-void Member::SetPeers() {
+void Member::SetPeers(const cluster::UnknownPeer* unknown) {
   const auto view = map_.Get();
   bool moved = false;
   {
     const MutexLock lock(mutex_);
     moved = std::exchange(moved_, false);
   }
-  if (view->epoch() == tended_epoch_ && !moved) return;
+  if (view->epoch() == tended_epoch_ && !moved && unknown == nullptr) return;
   tended_epoch_ = view->epoch();
   CheckOwnDirectory(*view);
   eventual_->Wake();
@@ -132,7 +133,26 @@ void Member::SetPeers() {
     const placement::ClusterNode& node = *view->Find(id);
     peers.push_back({id, node.name, finder_->AddressOf(node)});
   }
+  if (unknown != nullptr) peers.push_back({unknown->node, unknown->name, unknown->peer_address});
   loop().Post([this, peers = std::move(peers)](strong::Engine&) { links_->SetPeers(peers); });
+}
+
+// After a long absence, or on an old copy of its directory, a node may know none of its peers.
+void Member::FollowUnknownPeer() {
+  const std::optional<cluster::UnknownPeer> peer = presence_.TakeUnknown();
+  const auto view = map_.Get();
+  if (!peer || view->Find(peer->node) != nullptr) return;
+  const bool is_ahead = peer->map_epoch > view->epoch();
+  // A lone node saves the map before it admits a second one, so this is an old copy. It has led all
+  // groups since its start, and rejoining would stop every slot of the cluster as diverged.
+  const bool is_alone = OtherNodes(*view, NodeId(identity().node_id)).empty();
+  if (is_alone && (is_ahead || view->map().nodes.size() == 1)) {
+    FatalExit(kTendLog,
+              fmt::format("heard from node {}: {}", peer->node.value(), store_->MarkOldCopy()));
+  }
+  if (!is_ahead || peer->peer_address.empty()) return;
+  SetPeers(&*peer);
+  FetchMap(peer->node);
 }
 
 void Member::CheckDisk(int64_t now_ns) {

@@ -37,6 +37,16 @@ log::LogOptions LogOptionsOf(const Config& config, const strong::EngineOptions& 
   return options;
 }
 
+constexpr char kOldCopyFile[] = "OLD_COPY";
+
+std::string OldCopyMessage(const std::string& path) {
+  return fmt::format(
+      "{0} is an older copy from when this node was alone, and the cluster has since gained other "
+      "nodes, which lack any writes to the copy. To rejoin them, move the directory away and start "
+      "with node.start_alone = false. To use the copy instead, stop them and delete {0}/{1}",
+      path, kOldCopyFile);
+}
+
 }  // namespace
 
 store::StoreOptions StoreOptionsOf(const Config& config) {
@@ -90,6 +100,7 @@ Status ReplicaStore::OpenParts(const NodeIdentity& identity,
   if (!state) return Fail(ErrorCode::kCorrupt, path + ": the file MAP is missing");
   state_ = *std::move(state);
   RETURN_IF_ERROR(CheckDirectory(state_.map, identity_, path));
+  if (disk_->Open(kOldCopyFile)) return Fail(ErrorCode::kFormatMismatch, OldCopyMessage(path));
   ASSIGN_OR_RETURN(log_disk_, OpenPosixDisk(path + "/log", Renames::kReserved));
   ASSIGN_OR_RETURN(spool_, OpenPosixDisk(path + "/spool"));
   store::StoreOptions store_options = StoreOptionsOf(config_);
@@ -114,6 +125,11 @@ Status ReplicaStore::OpenParts(const NodeIdentity& identity,
 }
 
 ReplicaStore::~ReplicaStore() = default;
+
+std::string ReplicaStore::MarkOldCopy() {
+  const bool is_marked = disk_->Create(kOldCopyFile) && disk_->SyncDirectory();
+  return OldCopyMessage(config_.data_directory) + (is_marked ? "" : ", which could not be created");
+}
 
 Status ReplicaStore::StartEngine(strong::Peers& peers, const cluster::CurrentMap& map,
                                  uint64_t seed) {

@@ -53,6 +53,8 @@ class ReplicaStore {
   void StopEngine();
 
   const NodeIdentity& identity() const { return identity_; }
+  // Makes later starts fail until the operator acts, and returns their error message.
+  std::string MarkOldCopy();
   // As it was on disk.
   const cluster::ClusterState& state() const { return state_; }
   Disk& disk() { return *disk_; }        // of the directory itself

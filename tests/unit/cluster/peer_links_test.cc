@@ -284,6 +284,26 @@ TEST_F(PeerLinksTest, WhoIsNotInTheMapOrWasRemovedIsNotHeard) {
   EXPECT_EQ(refused.error().code, ErrorCode::kUnavailable);
 }
 
+TEST_F(PeerLinksTest, AnUnknownNodeOfTheClusterIsRefusedButNoted) {
+  Add(1, "node-1");
+  LinkNode& two = Add(2, "node-2");
+  Connect();
+  placement::ClusterMap map = MapOf(All(), 2);
+  map.nodes[0].state = placement::NodeState::kRemoved;
+  two.SetMap(map);
+  const auto is_noted = [&](const rpc::Identity& peer, const std::string& cluster_id) {
+    wire::HeartbeatRequest request;
+    request.__set_cluster_id(cluster_id);
+    request.__set_node_id(7);
+    EXPECT_FALSE(two.inbox->Heartbeat(peer, request));
+    return two.presence.TakeUnknown().has_value();
+  };
+  EXPECT_TRUE(is_noted({rpc::Role::kNode, "node-7"}, kClusterId));
+  EXPECT_FALSE(is_noted({rpc::Role::kNode, "node-7"}, std::string(32, 'f')));
+  EXPECT_FALSE(is_noted({rpc::Role::kClient, "node-7"}, kClusterId));
+  EXPECT_FALSE(is_noted({rpc::Role::kNode, "node-1"}, kClusterId));
+}
+
 TEST_F(PeerLinksTest, ADirectoryThatWasReplacedIsNotBelieved) {
   LinkNode& one = Add(1, "node-1");
   LinkNode& two = Add(2, "node-2");
