@@ -74,6 +74,25 @@ class OldCopy(RepairTest):
         self.await_verified()
         self.assert_all(count=FEW)
 
+    def test_a_lone_copy_with_a_higher_epoch_and_a_removed_node_stops(self):
+        self.start_cluster(count=2)
+        node = self.nodes[0]
+        self.kvctl('cluster', 'remove', 2, '--force', '--yes', '--wait')
+        node.stop()
+        copy_directory(node)
+        node.start()
+        self.add_node()
+        self.kvctl('cluster', 'wait')
+        for each in self.nodes:
+            each.kill()
+        restore_directory(node)
+        node.start()
+        for number in range(FEW):
+            self.kvctl('keyspace', 'create', f'fork-{number}')
+        self.nodes[2].start()
+        wait_until(lambda: node.process.poll() is not None, 'the copy exits')
+        self.assertIn('OLD_COPY', node.refuse())
+
     def test_a_copy_whose_peers_were_all_replaced_is_noticed(self):
         self.start_cluster()
         node = self.nodes[0]

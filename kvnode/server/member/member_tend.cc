@@ -146,11 +146,20 @@ void Member::FollowUnknownPeer() {
   // A lone node saves the map before it admits a second one, so this is an old copy. It has led all
   // groups since its start, and rejoining would stop every slot of the cluster as diverged.
   const bool is_alone = OtherNodes(*view, NodeId(identity().node_id)).empty();
-  if (is_alone && (is_ahead || view->map().nodes.size() == 1)) {
+  // A survivor of `cluster recover` may not know a lost node. Version 1 does not record recoveries.
+  const placement::ClusterMap& map = view->map();
+  const bool may_be_lost = map.version >= placement::kClusterVersion2
+                               ? peer->map_epoch < map.recovery_epoch
+                               : !is_ahead && map.nodes.size() > 1;
+  if (is_alone && !may_be_lost) {
     FatalExit(kTendLog,
               fmt::format("heard from node {}: {}", peer->node.value(), store_->MarkOldCopy()));
   }
   if (!is_ahead || peer->peer_address.empty()) return;
+  {
+    const MutexLock lock(mutex_);
+    if (news_.fetching) return;  // perhaps over the link that this one would replace
+  }
   SetPeers(&*peer);
   FetchMap(peer->node);
 }

@@ -43,7 +43,8 @@ std::string OldCopyMessage(const std::string& path) {
   return fmt::format(
       "{0} is an older copy from when this node was alone, and the cluster has since gained other "
       "nodes, which lack any writes to the copy. To rejoin them, move the directory away and start "
-      "with node.start_alone = false. To use the copy instead, stop them and delete {0}/{1}",
+      "with node.start_alone = false. To use the copy instead, stop them, move their directories "
+      "away and delete {0}/{1}",
       path, kOldCopyFile);
 }
 
