@@ -23,6 +23,10 @@ PAGE_OF = {'get': 'kv', 'put': 'kv', 'delete': 'kv', 'scan': 'kv', 'txn': 'kv',
            'repair': 'keyspace', 'salvage': 'keyspace', 'watch': 'kv',
            'restore': 'backup', 'health': 'status', 'stats': 'status', 'ring': 'status',
            'transfer-leader': 'status'}
+# Pages of other packages that the manual refers to. A minimal system does not have them.
+FOREIGN_PAGES = {'chmod.1', 'close.2', 'df.1', 'fcntl.2', 'find.1', 'findmnt.8', 'flock.2',
+                 'fork.2', 'fstab.5', 'fsync.2', 'fusermount3.1', 'mount.8', 'pkg-config.1',
+                 'rsync.1', 'sync.2', 'systemd.1', 'umount.8'}
 GENERATED = '.\\" From packaging/kvnode.toml: tests/lint/manual.py --write\n'
 
 
@@ -49,7 +53,7 @@ def check_mandoc(pages):
                           cwd=ROOT, capture_output=True, text=True, check=False)
     for line in done.stdout.splitlines():
         reference = re.search(r'referenced manual not found: Xr (\S+) (\d)', line)
-        if reference and '.'.join(reference.groups()) in pages:
+        if reference and '.'.join(reference.groups()) in FOREIGN_PAGES.union(pages):
             continue
         path, number, message = re.fullmatch(r'mandoc: ([^:]+):(\d+):\d+: (.*)', line).groups()
         yield Finding(path, int(number), 'manual', message)
