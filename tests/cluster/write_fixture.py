@@ -19,6 +19,7 @@ from fixture_reads import (CATALOG, LOCKED, UNFLUSHED, VOLUME, catalog_of, histo
 from harness import Mount, run, wait_until
 from mount_harness import ClusterMount
 from node_harness import KVCTL
+from repair_harness import copy_directory, restore_directory
 from upgrade_harness import Nodes, kvctl_json, records_of
 
 # The map keeps these addresses. Other tests do not use them, so the fixture's tests can hold them.
@@ -123,6 +124,20 @@ def flush(nodes):
     wait_until(lambda: not nodes.status()['problems'], 'the cluster is healthy')
 
 
+def roll_back(nodes, node):
+    """Starts the node from an old copy, which its log records also after the repair."""
+    flush(nodes)
+    node.stop()
+    copy_directory(node)
+    node.start()
+    flush(nodes)
+    node.kill()
+    restore_directory(node)
+    node.start()
+    wait_until(lambda: metric_of(node, 'raft_rollbacks_total') == 1, 'the copy is noticed')
+    wait_until(lambda: not nodes.status()['problems'], 'the copy is repaired')
+
+
 def write_backups(nodes, out, kind, names):
     """Returns the format of each file."""
     for name in names:
@@ -160,6 +175,7 @@ def take_snapshot(nodes, name):
 
 def write_cluster(work, out, stack):
     nodes = create_cluster(work, stack)
+    roll_back(nodes, nodes[1])
     cursors = clients.start_watches(nodes)
     write_cluster_phase(nodes, work, stack, 1)
     nodes.kvctl('keyspace', 'alter', 'plain', '--replicas', '4', '--wait')  # a flushed split
