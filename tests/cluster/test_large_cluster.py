@@ -67,6 +67,36 @@ class StaleMaps(AdminTest):
         self.leave_one_node()
         self.assertEqual((code_of('app', 'old'), code_of('root', 'new')), (UNAVAILABLE,) * 2)
 
+    def test_a_node_that_has_heard_of_a_newer_map_gives_no_old_list(self):
+        def ask():
+            with self.behind.connect() as client:
+                try:
+                    return [each[1] for each in client.call('keyspace_list', {})[1]]
+                except Refused as refused:
+                    return refused.code
+
+        def silent_ms():
+            peers = self.cluster.status(self.behind)[PEERS]
+            return next(each[SILENT_MS] for each in peers if self.nodes[each[1] - 1] is ahead)
+        self.behind.stop()
+        self.kvctl('keyspace', 'create', 'new')
+        ahead = next(node for node in self.nodes if node is not self.behind)
+        ahead.stop()
+        self.leave_one_node()
+        self.behind.start()
+        wait_until(lambda: ask() == [b'old'], 'it answers alone, as in 0.2.0')
+        # The peer sends heartbeats, but its map cannot be fetched from the address it advertises.
+        self.cluster.options['listen'] = {'advertise_nodes': ahead.node_address}
+        self.cluster.configure(self.nodes.index(ahead), **ahead.own_ports())
+        ahead.start()
+        wait_until(lambda: ask() == UNAVAILABLE, 'it has heard of the newer map')
+        ahead.kill()
+        wait_until(lambda: silent_ms() > 6000, 'the peer counts as dead')
+        self.assertEqual(ask(), UNAVAILABLE)
+        with self.behind.connect() as client:
+            reply = client.call('keyspace_list', {1: True})
+        self.assertEqual(([each[1] for each in reply[1]], reply[UNCONFIRMED]), ([b'old'], True))
+
     def test_a_list_of_a_generated_client_waits_for_an_election(self):
         with self.behind.connect() as client:
             next(filter(self.leads_map, self.nodes)).kill()
