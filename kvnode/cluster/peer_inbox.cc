@@ -125,7 +125,9 @@ Result<wire::HeartbeatReply> PeerInbox::Heartbeat(const rpc::Identity& peer,
   }
   const NodeId from(static_cast<uint64_t>(request.node_id));
   const auto view = parts_.map.Get();
-  if (view != nullptr && CheckCluster(request.cluster_id) && IsUnknownPeer(*view, peer, from)) {
+  // An unknown member stops a lone node as an old copy. A sender without a map is no member.
+  const bool is_member = request.map_epoch > 0 && CheckCluster(request.cluster_id);
+  if (view != nullptr && is_member && IsUnknownPeer(*view, peer, from)) {
     parts_.presence.NoteUnknown({from, peer.name, request.peer_address, request.map_epoch});
   }
   RETURN_IF_ERROR(Admit(peer, {request.cluster_id, from, options_.self, request.map_epoch,

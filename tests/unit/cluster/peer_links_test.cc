@@ -291,15 +291,18 @@ TEST_F(PeerLinksTest, AnUnknownNodeOfTheClusterIsRefusedButNoted) {
   placement::ClusterMap map = MapOf(All(), 2);
   map.nodes[0].state = placement::NodeState::kRemoved;
   two.SetMap(map);
-  const auto is_noted = [&](const rpc::Identity& peer, const std::string& cluster_id) {
+  const auto is_noted = [&](const rpc::Identity& peer, const std::string& cluster_id,
+                            int64_t map_epoch = 1) {
     wire::HeartbeatRequest request;
     request.__set_cluster_id(cluster_id);
     request.__set_node_id(7);
+    request.__set_map_epoch(map_epoch);
     EXPECT_FALSE(two.inbox->Heartbeat(peer, request));
     return two.presence.TakeUnknown().has_value();
   };
   EXPECT_TRUE(is_noted({rpc::Role::kNode, "node-7"}, kClusterId));
   EXPECT_FALSE(is_noted({rpc::Role::kNode, "node-7"}, std::string(32, 'f')));
+  EXPECT_FALSE(is_noted({rpc::Role::kNode, "node-7"}, kClusterId, 0));
   EXPECT_FALSE(is_noted({rpc::Role::kClient, "node-7"}, kClusterId));
   EXPECT_FALSE(is_noted({rpc::Role::kNode, "node-1"}, kClusterId));
 }
