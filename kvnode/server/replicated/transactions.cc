@@ -5,6 +5,7 @@
 #include <chrono>
 #include <memory>
 
+#include "kvnode/base/check.h"
 #include "kvnode/base/random.h"
 #include "kvnode/state/read.h"
 
@@ -28,6 +29,25 @@ constexpr uint64_t kLostPauseNanosMax = 32'000'000;
 void SleepUntil(const Clock& clock, std::optional<int64_t> at_ns) {
   const int64_t left = at_ns.value_or(0) - clock.MonotonicNanos();
   fiber::SleepFor(std::chrono::nanoseconds(std::max<int64_t>(left, 0)));
+}
+
+// Makes the decision fail at compare `place`, unless an earlier compare of the home fails. The home
+// has compare 0. Replicas apply the verdict kFailed without evaluating locked keys, and that cannot
+// change while released nodes replay the same log. So this asks for a commit, which waits for the
+// locks, and adds a compare that never holds.
+void FailAt(uint32_t place, state::Decide& decide) {
+  decide.verdict = state::Decide::Verdict::kCommit;
+  decide.part.then_ops.clear();
+  decide.places.erase(std::ranges::upper_bound(decide.places, place), decide.places.end());
+  std::vector<state::Compare>& compares = decide.part.compares;
+  compares.resize(decide.places.size());
+  CHECK(!compares.empty());
+  state::Compare never;
+  never.kind = state::Compare::Kind::kVersion;
+  never.key = compares.front().key;
+  never.version = UINT64_MAX;
+  compares.push_back(std::move(never));
+  decide.places.push_back(place);
 }
 
 }  // namespace
@@ -185,10 +205,10 @@ class Transactions::Attempts : public std::enable_shared_from_this<Attempts> {
     state::Decide decide;
     decide.id = id_;
     decide.verdict = command.verdict;
-    decide.failed_compare = command.failed_compare;
     for (size_t i = 1; i < parts_.size(); ++i) decide.others.push_back(parts_[i].slot);
     decide.places = parts_.front().places;
     decide.part = parts_.front().part;
+    if (command.verdict == state::Decide::Verdict::kFailed) FailAt(command.failed_compare, decide);
     return decide;
   }
 

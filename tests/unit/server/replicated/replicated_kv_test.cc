@@ -5,6 +5,7 @@
 
 #include <set>
 
+#include "kvnode/cluster/groups.h"
 #include "kvnode/fiber/fiber.h"
 #include "tests/unit/server/alone_replicas.h"
 
@@ -113,6 +114,43 @@ TEST_F(ReplicatedKvTest, ATransactionHasItsKeysAnywhere) {
   const ReplicatedKv whole = Of(Placement::kWhole, 7);
   EXPECT_TRUE(whole.Transact(PutsOf({"a", "b", "c", "/d/e/f", ""})));
   EXPECT_EQ(whole.Scan({}, std::nullopt, ReadMode::kReadIndex)->items.size(), 5U);
+}
+
+TEST_F(ReplicatedKvTest, TheFirstFailedCompareIsNamedAlthoughItsKeyIsStillLocked) {
+  const ReplicatedKv kv = Of(Placement::kParent);
+  const SlotId locked = *kv.SlotOf("/a/");
+  Bytes directory = "/b/";
+  while (*kv.SlotOf(directory) == locked) ++directory[1];
+  const SlotId other = *kv.SlotOf(directory);
+  const TransactionGround ground{cluster::ClassIdOf(1, placement::WriteAck::kMajority),
+                                 KeyspaceId(5)};
+  const auto apply = [&](SlotId slot, const auto& step) {
+    return replicas_.parts().steps.DoOne(CommandOf(ground, slot, 0, step)).value().succeeded;
+  };
+  // A transaction has committed the key, but has not released its lock yet.
+  state::Decide decide;
+  decide.id = {1, 1};
+  decide.others = {locked};
+  Put(kv, "/a/leader", "");
+  Put(kv, directory + "leader", "");
+  ASSERT_TRUE(apply(locked, state::Prepare{decide.id, other, PutsOf({"/a/key"})}));
+  ASSERT_TRUE(apply(other, decide));
+
+  state::Transaction transaction = PutsOf({"/a/written"});
+  transaction.compares.resize(2);
+  transaction.compares[0].kind = state::Compare::Kind::kAbsent;
+  transaction.compares[0].key = "/a/key";
+  transaction.compares[1].kind = state::Compare::Kind::kExists;
+  transaction.compares[1].key = directory + "missing";
+  state::TransactReply reply = kv.Transact(transaction).value();
+  EXPECT_FALSE(reply.succeeded);
+  EXPECT_EQ(reply.failed_compare, 0U);
+
+  transaction.compares[0].kind = state::Compare::Kind::kExists;
+  reply = kv.Transact(transaction).value();
+  EXPECT_FALSE(reply.succeeded);
+  EXPECT_EQ(reply.failed_compare, 1U);
+  EXPECT_FALSE(kv.Get("/a/written", ReadMode::kReadIndex).value());
 }
 
 TEST_F(ReplicatedKvTest, ARangeIsComparedWhereItsKeysAreTogether) {
