@@ -104,10 +104,18 @@ class BackupFaults(AdminTest):
     def test_an_lww_restore_with_history_undoes_no_put_or_delete_of_a_client(self):
         self.check_lww_restore_yields('--keep-versions', '3')
 
-    def test_a_restore_says_that_it_has_dropped_its_target(self):
+    def test_a_restore_from_a_pipe_says_that_it_has_dropped_its_target(self):
+        self.kvctl('restore', '-', '--keyspace', 'copy', given=self.backup()[:-1], status=1)
+        self.assertIn('"copy" was dropped, with anything that clients wrote', self.said)
+
+    def test_a_damaged_file_creates_no_keyspace_that_clients_could_write_to(self):
         self.file.write_bytes(self.backup()[:-1])
         self.kvctl('restore', self.file, '--keyspace', 'copy', status=1)
-        self.assertIn('"copy" was dropped, with anything that clients wrote', self.said)
+        self.assertIn('the backup is', self.said)
+        self.kvctl('keyspace', 'create', 'next')
+        with self.cluster.client() as client:
+            ids = {each.name: each.id for each in client.keyspace_list()}
+        self.assertEqual(ids, {'ks': 1, 'next': 2})  # ids are never reused
 
     def test_joined_backups_are_refused_and_padding_is_not(self):
         whole = self.backup()

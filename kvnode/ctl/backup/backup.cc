@@ -344,9 +344,9 @@ Result<int> Verify(const BackupArguments& args) {
 
 // --- restore -------------------------------------------------------------------------------------
 
-// Reads the increments of a chain, one after the other.
-Result<int> ReadIncrements(const std::vector<BackupLink>& chain, const TakeItems& take) {
-  for (const BackupLink& link : std::span(chain).subspan(1)) {
+// Opens and reads the files one after the other.
+Result<int> ReadFiles(std::span<const BackupLink> links, const TakeItems& take) {
+  for (const BackupLink& link : links) {
     ASSIGN_OR_RETURN(BackupReader reader, BackupReader::Open(link.file));
     if (MarkOf(reader.head()) != MarkOf(link.head))
       return Fail(ErrorCode::kStale, link.file + " was replaced during the restore");
@@ -437,7 +437,7 @@ struct Filling {
   // of the full backup it has written a second time.
   Result<int> ApplyIncrements(RecordSink& sink, Copied before) const {
     const auto take = [&](BackupContent each) { return sink.Change(std::move(each.versions)); };
-    ASSIGN_OR_RETURN(const int exit_status, ReadIncrements(chain, Checked(take)));
+    ASSIGN_OR_RETURN(const int exit_status, ReadFiles(std::span(chain).subspan(1), Checked(take)));
     if (exit_status != kExitOk) return exit_status;
     RETURN_IF_ERROR(unfinished.Check());
     RETURN_IF_ERROR(sink.End());
@@ -498,16 +498,21 @@ Result<int> Restore(Store& store, const BackupArguments& args) {
   }
   RETURN_IF_ERROR(CheckConsistency(args.store, reader.head().keyspace));
   ASSIGN_OR_RETURN(const std::vector<BackupLink> chain, ChainOf(args, reader.head()));
-  ASSIGN_OR_RETURN(const int verified,
-                   ReadIncrements(chain, [](const auto& /*content*/) { return Status(); }));
+  // Clients can write to the target as soon as it exists, so damage must be found before that.
+  // A pipe can be read only once.
+  std::error_code ignored;
+  const bool is_streamed =
+      args.resumes || args.file == "-" || !std::filesystem::is_regular_file(args.file, ignored);
+  ASSIGN_OR_RETURN(const int verified, ReadFiles(std::span(chain).subspan(is_streamed ? 1 : 0),
+                                                 [](const auto& /*content*/) { return Status(); }));
   if (verified != kExitOk) return verified;
   ASSIGN_OR_RETURN(const client::KeyspaceInfo target, PrepareTarget(store, args, chain));
   const UnfinishedKeyspace unfinished(store, target);
   BackupSource source(std::move(reader));
   Result<int> filled = Filling{source, chain, store, unfinished, args}.Run();
   if (filled && *filled < kExitSignalled) return filled;  // the keyspace is finished
-  // A damaged backup leaves nothing behind. After other failures, the restore can be resumed.
-  if (!filled && filled.error().code == ErrorCode::kCorrupt && !args.resumes) {
+  // A damaged stream leaves nothing behind. After other failures, the restore can be resumed.
+  if (!filled && filled.error().code == ErrorCode::kCorrupt && is_streamed && !args.resumes) {
     if (unfinished.Drop()) {
       PrintNote(
           fmt::format("\"{}\" was dropped, with anything that clients wrote to it", args.name()));
