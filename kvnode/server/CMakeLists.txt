@@ -10,7 +10,7 @@ metaring_library(metaring_replicated
           replicated/expirer.cc replicated/replicated_kv_history.cc
           replicated/change_lists.cc replicated/watch_poll.cc replicated/watched_keyspaces.cc
           replicated/copy_budget.cc replicated/staging_gate.cc replicated/swap_queue.cc
-          replicated/snapshots.cc replicated/snapshot_jobs.cc
+          replicated/snapshots.cc replicated/snapshot_jobs.cc replicated/dropped_keyspace.cc
   DEPS metaring_watch metaring_cluster metaring_txn metaring_strong metaring_fiber metaring_base)
 
 # The status page, in the binary.

@@ -16,6 +16,7 @@
 #include "kvnode/client/wire/wire_status.h"
 #include "kvnode/server/eventual/eventual_node.h"
 #include "kvnode/server/member/membership.h"
+#include "kvnode/server/replicated/dropped_keyspace.h"
 
 namespace metaring::server {
 namespace {
@@ -45,7 +46,7 @@ Result<eventual::RepairProgress> RepairProgressOf(Driver& driver, KeyspaceId key
   for (const eventual::KeyspaceStatus& each : driver.status().keyspaces) {
     if (each.keyspace == keyspace) return each.repair;
   }
-  return Fail(ErrorCode::kNotFound, "the keyspace was dropped");
+  return Fail(KeyspaceDropped());
 }
 
 Result<wire::KeyspaceRepairReply> RepairEventual(Member& member, const Exchange& exchange,

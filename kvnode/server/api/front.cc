@@ -12,6 +12,7 @@
 #include "kvnode/base/logging.h"
 #include "kvnode/client/wire/wire_eventual.h"
 #include "kvnode/fiber/fiber.h"
+#include "kvnode/server/replicated/dropped_keyspace.h"
 
 namespace metaring::server {
 namespace {
@@ -70,6 +71,15 @@ Error WithHistoryAdvice(Error error, const client::KeyspaceInfo& keyspace) {
       "space; `{0} {1} --keep-for 1s` drops them",
       kCommand, keyspace.name);
   return error;
+}
+
+// Whether the client named a keyspace without its id, and this node's choice of the id was
+// outdated. If the node knows by now that no keyspace has the name, the error is right.
+bool ChoseDroppedKeyspace(const Exchange& exchange, const KeyspaceTable& keyspaces,
+                          const Error& error) {
+  if (exchange.keyspace == nullptr || exchange.keyspace_id) return false;
+  const client::KeyspaceInfo& chosen = exchange.keyspace->info();
+  return SaysKeyspaceIsGone(error, chosen.id) && keyspaces.Find(chosen.name, std::nullopt);
 }
 
 }  // namespace
@@ -211,10 +221,9 @@ Status Front::FindKeyspace(Exchange& exchange) const {
   if (!found && parts_.readiness.MayExist(exchange.keyspace_id)) {
     RETURN_IF_ERROR(DoubtMap(exchange, "keyspace"));
   }
-  // kNotFound would look like a missing file.
   if (NamesSnapshot(exchange) && (found ? (*found)->info().options.IsEventual()
                                         : found.error().code != ErrorCode::kUnavailable)) {
-    return Fail(ErrorCode::kTrimmed, "the snapshot no longer exists: its keyspace was dropped");
+    return Fail(SnapshotKeyspaceDropped());
   }
   ASSIGN_OR_RETURN(exchange.keyspace, std::move(found));
   return {};
@@ -381,6 +390,15 @@ void Front::NoteEnd(const Exchange& exchange, const Error* error) {
 }
 
 void Front::Refuse(Exchange& exchange, const Error& error) {
+  if (ChoseDroppedKeyspace(exchange, parts_.keyspaces, error)) {
+    const Error behind{
+        ErrorCode::kUnavailable,
+        fmt::format("this node's cluster map has an outdated keyspace \"{}\"; retry, "
+                    "or use another node",
+                    exchange.keyspace->info().name)};
+    NoteEnd(exchange, &behind);
+    return exchange.call.Refuse(behind);
+  }
   NoteEnd(exchange, &error);
   const bool lacks_space = error.code == ErrorCode::kNoSpace && exchange.keyspace != nullptr;
   exchange.call.Refuse(lacks_space ? WithHistoryAdvice(error, exchange.keyspace->info()) : error);

@@ -11,6 +11,7 @@
 #include "kvnode/base/logging.h"
 #include "kvnode/server/api/client_error.h"
 #include "kvnode/server/member/membership.h"
+#include "kvnode/server/replicated/dropped_keyspace.h"
 
 namespace metaring::server {
 namespace {
@@ -38,7 +39,7 @@ Result<int64_t> OpenList(const Snapshots& snapshots, Membership& membership) {
   Status opened =
       member->keeper().WriteThroughLeader([&](cluster::ClusterState& state) -> Result<bool> {
         if (std::ranges::count(state.map.keyspaces, id, &placement::KeyspaceInfo::id) == 0)
-          return Fail(ErrorCode::kNotFound, "the keyspace was dropped");
+          return Fail(KeyspaceDropped());
         const bool changes = !is_open(state);
         epoch = state.map.epoch + (changes ? 1 : 0);
         state.snapshot_keyspaces.insert(id);

@@ -10,6 +10,7 @@
 #include "kvnode/cluster/convergence.h"
 #include "kvnode/fiber/fiber.h"
 #include "kvnode/placement/dedicated_class.h"
+#include "kvnode/server/replicated/dropped_keyspace.h"
 
 namespace metaring::server {
 namespace {
@@ -67,7 +68,7 @@ Status GroupReads::CheckOwners(std::span<const GroupId> groups, KeyspaceId keysp
     if (owner != group) return Fail(Elsewhere(owner));
   }
   if (const auto map = parts_.map.Get(); map != nullptr && map->WasDropped(keyspace))
-    return Fail(ErrorCode::kNotFound, "the keyspace was dropped");
+    return Fail(KeyspaceDropped());
   return {};
 }
 

@@ -5,6 +5,8 @@
 
 #include <utility>
 
+#include "kvnode/server/replicated/dropped_keyspace.h"
+
 namespace metaring::server {
 
 void KeyspaceTable::Publish(const std::vector<placement::KeyspaceInfo>& keyspaces,
@@ -32,13 +34,7 @@ Result<std::shared_ptr<const ReplicatedKv>> KeyspaceTable::Find(
     return Fail(ErrorCode::kNotFound, fmt::format("keyspace \"{}\" does not exist", Escaped(name)));
   }
   const client::KeyspaceInfo& info = found->second.info();
-  if (id && *id != info.id) {
-    return Fail(
-        ErrorCode::kStale,
-        fmt::format(
-            "keyspace \"{}\" was dropped and created again: its id is {}, not {}; open it again",
-            name, info.id.value(), id->value()));
-  }
+  if (id && *id != info.id) return Fail(KeyspaceRecreated(name, info.id, *id));
   const ReplicatedKv* const keyspace = &found->second;
   return std::shared_ptr<const ReplicatedKv>(std::move(by_name), keyspace);
 }
