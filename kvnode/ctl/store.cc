@@ -8,6 +8,7 @@
 #include "kvnode/client/remote/remote_admin.h"
 #include "kvnode/client/remote/remote_kv.h"
 #include "kvnode/client/remote/remote_snapshots.h"
+#include "kvnode/ctl/note.h"
 #include "kvnode/placement/cluster_version.h"
 
 namespace metaring::ctl {
@@ -79,7 +80,7 @@ class RemoteStore : public Store {
   }
   Result<std::unique_ptr<Instant>> OpenInstant(const std::string& keyspace,
                                                const InstantOptions& options) override {
-    ASSIGN_OR_RETURN(const KeyspaceInfo info, Find(keyspace));
+    ASSIGN_OR_RETURN(const KeyspaceInfo info, FindForCopy(keyspace));
     ASSIGN_OR_RETURN(const uint32_t ring_size, RingSize());
     return InstantOfCluster(*cluster_, info, ring_size, options);
   }
@@ -125,6 +126,19 @@ class RemoteStore : public Store {
   std::optional<client::CheckpointId> snapshot() const override { return snapshot_; }
 
  private:
+  // The settings decide whether a copy includes history. An outage of the cluster map must not
+  // prevent a backup, so old settings are used with a warning.
+  Result<KeyspaceInfo> FindForCopy(const std::string& keyspace) {
+    const auto now = std::chrono::steady_clock::now();
+    Result<KeyspaceInfo> current = admin_.FindKeyspace(
+        keyspace, now + (cluster_->DefaultDeadline() - now) / 3, client::Unconfirmed::kRefused);
+    if (current) return current;
+    ASSIGN_OR_RETURN(KeyspaceInfo unconfirmed, Find(keyspace));
+    PrintNote("warning: cannot confirm the settings of \"" + keyspace +
+              "\"; if history was turned on recently, it is not saved: " + current.error().message);
+    return unconfirmed;
+  }
+
   const std::unique_ptr<client::RemoteCluster> cluster_;
   client::RemoteAdmin admin_;
   std::optional<std::string> snapshot_name_;

@@ -84,12 +84,21 @@ class Network:
         """What `sender` sends does not arrive; the other way is open."""
         self._drop(sender, receiver)
 
+    def cut_between(self, one, other):
+        self.cut_one_way(one, other)
+        self.cut_one_way(other, one)
+
+    def close_port(self, host, port, senders=None):
+        """Drops what `senders`, by default all other hosts, send to that TCP port of `host`."""
+        for other in senders or self.hosts:
+            if other is not host:
+                self._drop(other, host, f'tcp dport {port}')
+
     def isolate(self, host):
         """From all other hosts, both ways. The test still reaches it."""
         for other in self.hosts:
             if other is not host:
-                self.cut_one_way(host, other)
-                self.cut_one_way(other, host)
+                self.cut_between(host, other)
 
     def unplug(self, host):
         """Nothing arrives there, not from the test either."""

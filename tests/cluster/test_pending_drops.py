@@ -1,9 +1,15 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The name of a dropped keyspace is not reused while cut-off nodes can serve it (root only)."""
+"""Keyspaces that change while a node is cut off (root only).
+
+The name of a dropped keyspace is not reused while such nodes can serve it, and their old cluster
+map misleads no client.
+"""
 
 from admin_harness import AdminTest
+from cluster_harness import metaring
 from harness import main, needs_root, wait_until
+from kv_wire import UNAVAILABLE, Refused
 from network import Network, enter_own_network
 
 
@@ -89,6 +95,78 @@ class PendingDrops(AdminTest):
         self.assertEqual(self.keyspace('ks').multi_get(['key-0', 'other']), [b'new', None])
         with self.cluster.client() as client:
             self.assertEqual([each.name for each in client.keyspace_list()], ['ks', 'new'])
+
+    def only_the_last_node(self):
+        """A Python client with that endpoint, which kvctl also uses from now on."""
+        self.environment['METARING_ENDPOINTS'] = self.nodes[2].address
+        files = {name: self.environment[f'METARING_{name.upper()}']
+                 for name in ('ca', 'cert', 'key')}
+        return self.enterContext(metaring.Client(self.nodes[2].address, **files))
+
+    def test_a_client_whose_only_endpoint_is_cut_off_finds_the_current_keyspaces(self):
+        self.create('ks', keys=1)
+        self.isolate_the_last_node()
+        self.kvctl('keyspace', 'drop', 'ks', '--volume')
+        self.kvctl('keyspace', 'create', 'ks')
+        self.kvctl('keyspace', 'create', 'loose', '--mode', 'eventual')
+        for name in 'ks', 'loose':
+            self.kvctl('put', name, 'key', 'new')
+        client = self.only_the_last_node()
+        with self.subTest('kvctl'):
+            self.assertEqual(self.kvctl('get', 'ks', 'key').strip(), b'new')
+        self.assertEqual(client.keyspace('loose').get('key', consistency='quorum'), b'new')
+
+    def test_a_backup_through_a_node_that_is_cut_off_has_the_history(self):
+        self.create('ks')
+        self.isolate_the_last_node()
+        self.kvctl('keyspace', 'alter', 'ks', '--keep-versions', 3)
+        for value in 'one', 'two':
+            self.kvctl('put', 'ks', 'key', value)
+        file = self.directory / 'backup'
+        self.kvctl('backup', '--keyspace', 'ks', file, '-e', self.nodes[2].address)
+        self.kvctl('restore', file, '--keyspace', 'copy')
+        self.network.heal()
+        self.assertEqual([each.value for each in self.keyspace('copy').history('key')],
+                         [b'two', b'one'])
+
+    def test_a_backup_without_a_majority_warns_of_old_settings(self):
+        self.create('loose', '--mode', 'eventual', keys=1)
+        self.kvctl('backup', '--keyspace', 'loose', self.directory / 'first')
+        self.assertNotIn('warning', self.said)
+        for node in self.nodes[:2]:
+            node.kill()
+        hasty = self.directory / 'hasty.toml'
+        hasty.write_text('deadline_ms = 9000\n')
+        self.environment['METARING_CONFIG'] = str(hasty)
+        self.kvctl('backup', '--keyspace', 'loose', '--consistency', 'one', self.directory / 'next')
+        self.assertIn('warning: cannot confirm the settings of "loose"', self.said)
+
+    def test_a_node_with_an_old_map_does_not_say_that_a_keyspace_is_gone(self):
+        self.create('ks')
+        self.kvctl('volume', 'create', 'vol')
+        self.kvctl('cluster', 'wait')
+        behind = self.nodes[2]
+        # It still reaches the others' client ports, to which it forwards requests.
+        for node in self.nodes:
+            port = node.node_address.rpartition(':')[2]
+            self.network.close_port(node.host, port, None if node is behind else [behind.host])
+        self.environment['METARING_ENDPOINTS'] = ','.join(node.address for node in self.nodes[:2])
+        for kind, name in ('keyspace', 'ks'), ('volume', 'vol'):
+            self.kvctl('keyspace', 'drop', name, '--volume')
+            self.kvctl(kind, 'create', name)
+        for method, request in (('get', {1: {1: 'ks'}, 2: 'key'}),
+                                ('put', {1: {1: 'ks'}, 2: 'key', 3: 'value'}),
+                                ('scan', {1: {1: 'ks'}}),
+                                ('file_stat', {1: {1: 'vol'}, 2: '/'})):
+            with self.subTest(method), behind.connect() as client:
+                with self.assertRaises(Refused) as refused:
+                    client.call(method, request)
+                self.assertEqual(refused.exception.code, UNAVAILABLE)
+                self.assertIn('outdated keyspace', str(refused.exception))
+        self.network.heal()
+        wait_until(lambda: not self.kvctl_json('status', status=None)['problems'], 'it is back')
+        with behind.connect() as client:
+            client.put('ks', 'key', 'value')
 
 
 if __name__ == '__main__':

@@ -16,6 +16,7 @@
 #include "kvnode/client/wire/wire_eventual.h"
 #include "kvnode/client/wire/wire_recovery.h"
 #include "kvnode/client/wire/wire_status.h"
+#include "kvnode/fiber/fiber.h"
 #include "kvnode/placement/cluster_version.h"
 
 namespace metaring::client {
@@ -59,11 +60,17 @@ Status Ended(const Result<Done>& outcome) {
 // `ask(deadline)` gets a list. One from a node that is cut off from the cluster map is used only if
 // the other nodes have no better one within a few seconds.
 template <typename AskOnce>
-auto AskForConfirmed(NodeSet& nodes, RemoteCluster::TimePoint deadline, const AskOnce& ask) {
+auto AskForConfirmed(RemoteCluster& cluster, RemoteCluster::TimePoint deadline,
+                     const AskOnce& ask) {
   constexpr std::chrono::nanoseconds kSearchMax = std::chrono::seconds(6);
   constexpr size_t kStrideMax = 16;
   auto reply = ask(deadline);
   if (!reply || !reply->unconfirmed) return reply;
+  // The endpoints may name only this node. Even its old map names others.
+  fiber::Baton has_map;
+  cluster.maps().WhenKnown([&has_map] { has_map.Post(); });
+  has_map.Wait();
+  NodeSet& nodes = cluster.nodes();
   // Neighbours in the list often share a rack, and are cut off together.
   const size_t count = std::max<size_t>(nodes.size(), 1);
   size_t stride = std::clamp<size_t>(count / 4, 1, kStrideMax);
@@ -155,7 +162,7 @@ Result<std::vector<KeyspaceInfo>> RemoteAdmin::ListKeyspaces(TimePoint deadline,
           ->Start<Reply>(begin, std::move(done));
     });
   };
-  ASSIGN_OR_RETURN(Reply reply, AskForConfirmed(nodes, deadline, ask));
+  ASSIGN_OR_RETURN(Reply reply, AskForConfirmed(cluster_, deadline, ask));
   return ListFromWire<KeyspaceInfo>(std::move(reply.keyspaces));
 }
 
@@ -274,7 +281,7 @@ Result<std::vector<Grant>> RemoteAdmin::ListGrants(const std::string& client, Ti
     return Ask<wire::GrantListReply>(cluster_, kGrantList, request, Repeatable::kAlways, until,
                                      kWholeReply);
   };
-  ASSIGN_OR_RETURN(auto reply, AskForConfirmed(cluster_.nodes(), deadline, ask));
+  ASSIGN_OR_RETURN(auto reply, AskForConfirmed(cluster_, deadline, ask));
   return ListFromWire<Grant>(std::move(reply.grants));
 }
 

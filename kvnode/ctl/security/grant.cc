@@ -38,8 +38,9 @@ Access AccessOf(const std::string& name) {
 // A client has the higher of its grants for a keyspace and for '*'.
 Result<int> ChangeGrant(client::RemoteCluster& cluster, const client::Grant& wanted) {
   client::RemoteAdmin admin(cluster);
-  const auto before =
-      admin.ListGrants(wanted.client, cluster.DefaultDeadline(), client::Unconfirmed::kAccepted);
+  // The list serves only the warnings, so it gets a part of the time.
+  const auto now = std::chrono::steady_clock::now();
+  const auto before = admin.ListGrants(wanted.client, now + (cluster.DefaultDeadline() - now) / 3);
   RETURN_IF_ERROR(admin.SetGrant(wanted, cluster.DefaultDeadline()));
   if (!before) return kExitOk;
   bool existed = false;

@@ -203,6 +203,8 @@ class NodeSet:
             return reply
         now = time.monotonic()
         deadline = now + min((deadline - now) / 3, _LIST_SEARCH_SECONDS_MAX)
+        # The endpoints may name only this node. Even its old map names others.
+        self.refresh_map(deadline - now, at_once=True)
         count = max(len(self._nodes()), 1)
         # Neighbours in the list often share a rack, and are cut off together.
         stride = next(each for each in itertools.count(count // 4) if math.gcd(each, count) == 1)
