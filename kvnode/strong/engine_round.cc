@@ -216,7 +216,7 @@ bool Engine::Parts::ReceiveChecks(NodeId from, const PeerMessage& message) {
   }
   if (message.mark_accepted == rollback.process()) {
     shared.outbox.MarkAccepted(from);
-    rollback.StopAwaiting(from);
+    rollback.NoteAccepted(from);
   }
   // A replica that is being created would be left out. The notice comes again.
   const bool creates = lifecycle.Creates() || !shared.splits.children.empty();

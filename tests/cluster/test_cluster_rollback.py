@@ -4,10 +4,10 @@
 import shutil
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster_harness import DAMAGED, LEADERS, REPLICAS, metaring
+from cluster_harness import DAMAGED, LEADERS, REPLICAS, Cluster, metaring
 from harness import main, wait_until
-from repair_harness import (RepairTest, copy_directory, data_of, restore_directory, set_aside,
-                            value_of)
+from repair_harness import (KEYS, RepairTest, copy_directory, data_of, restore_directory,
+                            set_aside, value_of)
 from runbooks import kvctl_commands
 
 FEW = 20
@@ -92,6 +92,32 @@ class OldCopy(RepairTest):
         self.nodes[2].start()
         wait_until(lambda: node.process.poll() is not None, 'the copy exits')
         self.assertIn('OLD_COPY', node.refuse())
+
+    def test_a_copy_that_shares_no_group_with_another_node_is_noticed(self):
+        self.cluster = Cluster(self, count=6, ring_size=16)
+        self.nodes = self.cluster.nodes
+        node = self.nodes[-1]  # only five nodes have a replica of the cluster map
+        self.kvctl('keyspace', 'create', 'ks', '--replicas', 1)
+        self.kvctl('cluster', 'wait')
+        self.keyspace = self.enterContext(self.cluster.client()).keyspace('ks')
+        self.put_all('old')
+        wait_until(lambda: sum(self.cluster.status(each)[REPLICAS] for each in self.nodes) == 21,
+                   'there are 16 replicas of slots and 5 of the map')
+        node.freeze()
+        copy_directory(node)
+        node.thaw()
+        sent = self.counter(node, 'metaring_raft_messages_sent_total')
+
+        def has_announced_writes():
+            self.put_all()
+            return self.counter(node, 'metaring_raft_messages_sent_total') >= sent + 6
+        wait_until(has_announced_writes, 'it has told two nodes of its writes three times')
+        node.kill()
+        restore_directory(node)
+        node.start().await_said('older copy')
+        with self.cluster.client(timeout=1) as client, self.assertRaises(metaring.Error):
+            for number in range(KEYS):
+                self.assertEqual(client.get('ks', f'key-{number}'), value_of(number))
 
     def test_a_copy_whose_peers_were_all_replaced_is_noticed(self):
         self.start_cluster()

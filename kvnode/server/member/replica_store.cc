@@ -162,6 +162,10 @@ Status ReplicaStore::StartEngine(strong::Peers& peers, const cluster::CurrentMap
   if (state().map.version >= placement::kClusterVersion2) {
     options.integrity.peers_take_part = [] { return true; };
   }
+  options.integrity.witnesses = [this, &map] {
+    const auto view = map.Get();
+    return cluster::ControlNodes(view == nullptr ? state_.map : view->map());
+  };
   options.integrity.save_copy = [this](GroupId group) -> Status {
     RETURN_IF_ERROR(SaveReplica(*store_, config_.data_directory, group));
     return {};

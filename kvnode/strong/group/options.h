@@ -26,6 +26,8 @@ struct IntegrityOptions {
   // Durably saves the replica's records outside the store, before a history that is too far ahead
   // to be compared replaces them. It blocks the loop. Null: they are not saved.
   std::function<Status(GroupId)> save_copy;
+  // The nodes that store this one's marks if its groups have too few other members. Null: none.
+  std::function<std::vector<NodeId>()> witnesses;
   int64_t scrub_interval_ns = 0;               // zero: no background scrub
   uint64_t scrub_bytes_per_second = 16 << 20;  // above zero
   int64_t disk_probe_ns = 0;  // an idle log is written this often, to notice a hang; zero: never

@@ -15,6 +15,7 @@ namespace {
 constexpr int64_t kQueryAgainNanos = 50'000'000;
 constexpr int64_t kAnnounceNanos = 1'000'000'000;
 constexpr int64_t kSaveMarksNanos = 1'000'000'000;
+constexpr size_t kWitnessesOfSoleReplica = 2;
 
 bool IsSameProcess(const LogMark& a, const LogMark& b) {
   return a.era == b.era && a.process == b.process && a.opened == b.opened;
@@ -23,6 +24,14 @@ bool IsSameProcess(const LogMark& a, const LogMark& b) {
 bool VotesInPair(const Group& group, NodeId node) {
   const raft::Configuration& members = group.core.configuration();
   return members.voters() == 2 && members.IsVoter(node);
+}
+
+// Adds IntegrityOptions::witnesses, in their order, until there are `count` peers.
+void AddWitnesses(const Shared& shared, size_t count, std::set<NodeId>& peers) {
+  if (!shared.options.integrity.witnesses) return;
+  for (const NodeId node : shared.options.integrity.witnesses()) {
+    if (peers.size() < count && node != shared.host.self) peers.insert(node);
+  }
 }
 
 // A rollback causes the first damage of its era.
@@ -66,6 +75,9 @@ void RollbackWatch::Start() {
     if (members.voters() <= 2 && members.IsVoter(shared_.host.self)) has_small_groups = true;
   }
   std::set<NodeId> peers = OtherMembers();
+  // The groups may have lost their other members since the copy was made.
+  if (has_small_groups && is_version_3) AddWitnesses(shared_, SIZE_MAX, unanswered_);
+  peers.insert(unanswered_.begin(), unanswered_.end());
   for (const auto& [peer, heard] : shared_.node.heard) unheard_.insert(peer);
   if (is_version_3) RecordStart();
   // A node without small groups may be about to found some again. A directory of version 2 may be a
@@ -117,6 +129,11 @@ void RollbackWatch::StopAwaiting(NodeId peer) {
   if (shared_.awaited.erase(peer) > 0 && shared_.awaited.empty()) EndWait();
 }
 
+void RollbackWatch::NoteAccepted(NodeId peer) {
+  unanswered_.erase(peer);
+  StopAwaiting(peer);
+}
+
 void RollbackWatch::EndWait() {
   shared_.awaited.clear();
   if (!std::exchange(shared_.host.holds_small_groups, false)) return;
@@ -135,7 +152,8 @@ std::optional<int64_t> RollbackWatch::Run() {
   }
   shared_.outbox.SetMark(own_);
   std::optional<int64_t> next_ns;
-  for (const std::optional<int64_t> at_ns : {Announce(), QueryPeers(), SaveMarks()}) {
+  for (const std::optional<int64_t> at_ns :
+       {Announce(), QueryPeers(), QueryWitnesses(), SaveMarks()}) {
     if (at_ns) next_ns = std::min(*at_ns, next_ns.value_or(INT64_MAX));
   }
   return next_ns;
@@ -159,7 +177,6 @@ std::optional<int64_t> RollbackWatch::Announce() {
 // In a large cluster one write must not cause a message to every peer. A leader and its followers
 // see each other's marks in their appends and replies.
 std::set<NodeId> RollbackWatch::TakeWitnesses() {
-  constexpr size_t kWitnessesOfSoleReplica = 2;
   std::set<NodeId> peers;
   bool has_sole_replica = false;
   for (auto& [id, group] : shared_.groups) {
@@ -174,6 +191,7 @@ std::set<NodeId> RollbackWatch::TakeWitnesses() {
   if (!has_sole_replica) return peers;
   std::set<NodeId> others = OtherMembers();
   while (others.size() > kWitnessesOfSoleReplica) others.erase(std::prev(others.end()));
+  AddWitnesses(shared_, kWitnessesOfSoleReplica, others);
   peers.merge(others);
   return peers;
 }
@@ -189,6 +207,19 @@ std::optional<int64_t> RollbackWatch::QueryPeers() {
     query_at_ns_ = now_ns + kQueryAgainNanos;
     for (const NodeId peer : shared_.awaited) shared_.outbox.To(peer).mark_query = true;
   }
+  return query_at_ns_;
+}
+
+// After the wait. A witness that shares no group would otherwise get no mark until the next write.
+std::optional<int64_t> RollbackWatch::QueryWitnesses() {
+  if (unanswered_.empty() || !shared_.awaited.empty()) return std::nullopt;
+  const int64_t now_ns = shared_.Now();
+  if (now_ns < query_at_ns_) return query_at_ns_;
+  query_at_ns_ = now_ns + kAnnounceNanos;
+  std::set<NodeId> witnesses;
+  AddWitnesses(shared_, SIZE_MAX, witnesses);
+  std::erase_if(unanswered_, [&](NodeId peer) { return !witnesses.contains(peer); });
+  for (const NodeId peer : unanswered_) shared_.outbox.To(peer).mark_query = true;
   return query_at_ns_;
 }
 

@@ -12,6 +12,7 @@
 // peers accept it again.
 //
 // From cluster version 3 on, a node stores its peers' marks in its log, at most two seconds late.
+// The control nodes are the peers of a node whose groups have no other members.
 // After a start it exchanges marks with each reachable peer, for at most kVerdictWaitNanos. Until
 // then groups of one or two voters do not campaign, and no leader may replace a restored tail
 // (group/restored_tails.h).
@@ -42,6 +43,7 @@ class RollbackWatch {
   void Start();
   // The peer has accepted this node's mark, or is unreachable.
   void StopAwaiting(NodeId peer);
+  void NoteAccepted(NodeId peer);  // the first of those two
   uint64_t process() const { return own_.process; }
   // False: the sender was rolled back, and its message must be dropped.
   bool Judge(NodeId from, const LogMark& mark);
@@ -65,6 +67,7 @@ class RollbackWatch {
   // These return when they want to run again.
   std::optional<int64_t> Announce();
   std::optional<int64_t> QueryPeers();
+  std::optional<int64_t> QueryWitnesses();
   std::optional<int64_t> SaveMarks();
 
   Shared& shared_;
@@ -76,6 +79,7 @@ class RollbackWatch {
   bool stores_marks_ = false;           // from cluster version 3 on
   bool recording_start_ = false;        // until this process's start is durable
   std::set<NodeId> unheard_;            // peers whose marks are from before this node's start
+  std::set<NodeId> unanswered_;         // witnesses that have not accepted this process's mark
   std::map<NodeId, Partner> partners_;  // the peers at the time of this node's rollback
   bool has_unsaved_marks_ = false;
   int64_t save_at_ns_ = INT64_MIN;      // not before
