@@ -43,7 +43,10 @@ void RollbackWatch::Start() {
   for (const auto& [node, is_out] : context_.layout->members()) {
     if (node != context_.self && !is_out) awaited_.insert(node);
   }
-  if (context_.HasManyPeers()) KeepLikelyWitnesses();
+  if (context_.HasManyPeers()) {
+    KeepLikelyWitnesses();
+    unanswered_ = awaited_;
+  }
   is_waiting_ = !awaited_.empty();
   wait_ends_ms_ = context_.NowMillis() + context_.options.request_timeout_ms / 2;
 }
@@ -88,18 +91,27 @@ void RollbackWatch::Announce() {
   }
 }
 
+void RollbackWatch::CallWitnesses(int64_t now_ms) {
+  next_call_ms_ = now_ms + (context_.HasManyPeers() ? kRetryMillis : kCallAgainMillis);
+  // Without an eventual keyspace, the peers may run no driver that could answer.
+  if (!is_waiting_ && context_.layout->keyspaces().empty()) return;
+  std::erase_if(unanswered_,
+                [this](NodeId node) { return !context_.layout->members().contains(node); });
+  const int64_t timeout_ms = is_waiting_ ? wait_ends_ms_ - now_ms : context_.RequestTimeoutMillis();
+  for (const NodeId node : is_waiting_ ? awaited_ : unanswered_) {
+    context_.exchange.Call<CensusReply>(node, CensusRequest(), 0, timeout_ms,
+                                        [this, node](const CensusReply* reply) {
+                                          if (reply == nullptr) return;
+                                          awaited_.erase(node);
+                                          unanswered_.erase(node);
+                                        });
+  }
+}
+
 void RollbackWatch::Tick() {
   const int64_t now = context_.NowMillis();
   if (start_written_ == 0 && OwnMark()) RecordStart();  // the cluster was upgraded
-  if (is_waiting_ && now >= next_call_ms_) {
-    next_call_ms_ = now + (context_.HasManyPeers() ? kRetryMillis : kCallAgainMillis);
-    for (const NodeId node : awaited_) {
-      context_.exchange.Call<CensusReply>(node, CensusRequest(), 0, wait_ends_ms_ - now,
-                                          [this, node](const CensusReply* reply) {
-                                            if (reply != nullptr) awaited_.erase(node);
-                                          });
-    }
-  }
+  if (now >= next_call_ms_) CallWitnesses(now);
   Announce();
   if (unsaved_.empty() || now < next_save_ms_ || context_.journal.IsStalled()) return;
   next_save_ms_ = now + kSaveMarksMillis;

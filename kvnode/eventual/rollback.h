@@ -8,8 +8,9 @@
 // its replicas are unfilled.
 //
 // After a start, a node serves nothing until each reachable peer has accepted its mark, for at most
-// half of the request timeout. Marks need cluster version 3. A node of version 2 waits too, since
-// it may be a copy from before the upgrade.
+// half of the request timeout. In a large cluster it goes on calling those that did not answer,
+// because no other packet may ever go to them. Marks need cluster version 3. A node of version 2
+// waits too, since it may be a copy from before the upgrade.
 #ifndef METARING_KVNODE_EVENTUAL_ROLLBACK_H_
 #define METARING_KVNODE_EVENTUAL_ROLLBACK_H_
 
@@ -52,6 +53,7 @@ class RollbackWatch {
   void KeepLikelyWitnesses();
   void RecordStart();
   void Announce();
+  void CallWitnesses(int64_t now_ms);
   std::optional<log::HeardMark>& HeardFrom(NodeId node);
 
   Context& context_;
@@ -65,6 +67,7 @@ class RollbackWatch {
 
   bool is_waiting_ = false;
   std::set<NodeId> awaited_;
+  std::set<NodeId> unanswered_;  // as awaited_, but with the unreachable ones, and after the wait
   int64_t wait_ends_ms_ = 0;
   int64_t next_call_ms_ = 0;
   std::vector<std::function<void()>> deferred_;

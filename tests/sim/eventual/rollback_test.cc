@@ -108,17 +108,19 @@ TEST(EventualRollback, ItsFirstPutReplacesNoSiblingThatItHasForgotten) {
 }
 
 TEST(EventualRollback, APeerThatReturnsLaterStopsIt) {
-  World world({.replicas = 1});
-  const NodeId holder = world.ReplicasOf("k").front();
-  const StoreCopy copy = CopyBeforeAWrite(world, Level::kOne);
-  world.Run(1'100);
-  world.Isolate(holder);
-  world.node(holder).StartFrom(copy);
-  world.Run(1'000);
-  EXPECT_EQ(Rollbacks(world, holder), 0U);
-  world.Heal();
-  world.Run(1'100);
-  EXPECT_EQ(ReadOf(world, holder, Level::kOne), "error");
+  for (const uint32_t nodes : {3U, 18U}) {
+    World world({.nodes = nodes, .replicas = 1, .ring_size = nodes == 3 ? 8U : 64U});
+    const NodeId holder = world.ReplicasOf("k").front();
+    const StoreCopy copy = CopyBeforeAWrite(world, Level::kOne);
+    world.Run(1'100);
+    world.Isolate(holder);
+    world.node(holder).StartFrom(copy);
+    world.Run(1'000);
+    EXPECT_EQ(Rollbacks(world, holder), 0U);
+    world.Heal();
+    world.Run(1'100);
+    EXPECT_EQ(ReadOf(world, holder, Level::kOne), "error") << nodes << " nodes";
+  }
 }
 
 TEST(EventualRollback, ItIsNoticedAfterItHasOutgrownItsLossAndRestarted) {
