@@ -60,20 +60,27 @@ class KeyReader {
   std::optional<Record> current_;
 };
 
+// The slot may have logged newer settings than this node's cluster map has.
+WriteTerms WithNewestPolicy(WriteTerms terms, const Retention& retention) {
+  if (retention.policy.epoch > terms.history.epoch) terms.history = retention.policy;
+  return terms;
+}
+
 }  // namespace
 
 Result<HistoryPage> ReadHistory(const store::View& view, Scope scope, const HistoryRequest& request,
                                 const WriteTerms& terms, uint64_t applied) {
   ASSIGN_OR_RETURN(const Retention retention, ReadRetention(view, scope));
+  const WriteTerms newest_terms = WithNewestPolicy(terms, retention);
   ASSIGN_OR_RETURN(std::optional<Record> current, Read(view, scope, request.key));
   KeyReader reader(view, scope, request.key, std::move(current));
-  ASSIGN_OR_RETURN(std::vector<KeyVersion> versions, reader.List(terms, UINT64_MAX));
+  ASSIGN_OR_RETURN(std::vector<KeyVersion> versions, reader.List(newest_terms, UINT64_MAX));
   const uint64_t newest = versions.empty() ? 0 : versions.front().version;
   if (request.at_version > std::max(applied + retention.offset, newest)) {
     return VersionInFuture(*request.at_version);
   }
-  const bool is_complete =
-      terms.history.TrimsByCountAlone() && versions.size() < terms.history.keep_versions;
+  const HistoryPolicy& policy = newest_terms.history;
+  const bool is_complete = policy.TrimsByCountAlone() && versions.size() < policy.keep_versions;
   return SelectHistory(std::move(versions), is_complete, request,
                        [&](size_t /*index*/, KeyVersion& each) { return reader.Load(each); });
 }
@@ -82,10 +89,9 @@ Result<ExportPage> ExportVersions(const store::View& view, Scope scope,
                                   const ExportRequest& request, const WriteTerms& terms,
                                   std::optional<CheckpointId> at) {
   ASSIGN_OR_RETURN(const ReadPoint point, PointOf(view, scope, at));
-  if (request.probe) {
-    ASSIGN_OR_RETURN(const Retention retention, ReadRetention(view, scope));
-    return ExportPage{.uses_ttl = retention.uses_ttl};
-  }
+  ASSIGN_OR_RETURN(const Retention retention, ReadRetention(view, scope));
+  if (request.probe) return ExportPage{.uses_ttl = retention.uses_ttl};
+  const WriteTerms newest_terms = WithNewestPolicy(terms, retention);
   // A key may have a data record, one that a checkpoint has kept, or only a history.
   std::vector<Bytes> prefixes{StoreKey(scope, KeyKind::kData, ""),
                               StoreKey(scope, KeyKind::kHistory, "")};
@@ -110,7 +116,7 @@ Result<ExportPage> ExportVersions(const store::View& view, Scope scope,
     ASSIGN_OR_RETURN(std::optional<Record> current, ReadFrom(view, scope, *key, point));
     KeyReader reader(view, scope, *key, std::move(current));
     ASSIGN_OR_RETURN(std::vector<KeyVersion> versions,
-                     reader.List(terms, point.IsNow() ? UINT64_MAX : point.marks.front()));
+                     reader.List(newest_terms, point.IsNow() ? UINT64_MAX : point.marks.front()));
     const LoadVersion load = [&](size_t /*index*/, KeyVersion& each) { return reader.Load(each); };
     ASSIGN_OR_RETURN(has_room, builder.Add(*key, std::move(versions), load));
   }

@@ -89,6 +89,7 @@ Result<wire::KeyspaceFinishReply> FinishFilling(const Exchange& exchange, Member
     return cluster::FinishKeyspace(state, request.name);
   };
   RETURN_IF_ERROR(member->keeper().Change(finish, DeadlineOf(exchange)));
+  member->AwaitPeers(DeadlineOf(exchange) - kAnswerWithin);
   return wire::KeyspaceFinishReply();
 }
 
@@ -116,6 +117,7 @@ Result<wire::KeyspaceAlterReply> Alter(const Exchange& exchange, Membership& mem
     RETURN_IF_ERROR(RefuseHistoryOfVolume(*member, request.name));
   }
   RETURN_IF_ERROR(FinishSweepsBefore(history, *member, request.name, DeadlineOf(exchange)));
+  const bool may_raise = !history.empty() && !OnlyLowersLimits(history, *member, request.name);
   const MapKeeper::Edit alter = [&](ClusterState& state) -> Result<bool> {
     if (history.empty()) return placement::AlterReplicas(state.map, request.name, replicas);
     ASSIGN_OR_RETURN(const bool first, placement::AlterHistory(state.map, request.name, history));
@@ -126,6 +128,10 @@ Result<wire::KeyspaceAlterReply> Alter(const Exchange& exchange, Membership& mem
   };
   RETURN_IF_ERROR(member->keeper().Change(alter, DeadlineOf(exchange)));
   member->AwaitPeers();
+  if (may_raise) {
+    RETURN_IF_ERROR(
+        ApplySettingsToSlots(*member, request.name, DeadlineOf(exchange) - kAnswerWithin));
+  }
   return wire::KeyspaceAlterReply();
 }
 

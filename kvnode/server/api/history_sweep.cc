@@ -1,9 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "kvnode/server/api/history_sweep.h"
 
+#include <algorithm>
+#include <chrono>
 #include <deque>
+#include <optional>
 #include <utility>
 #include <vector>
+
+#include "kvnode/fiber/fiber.h"
 
 namespace metaring::server {
 namespace {
@@ -14,42 +19,95 @@ bool RaisesLimit(const placement::HistoryChange& change, const HistoryPolicy& po
          (policy.keep_for_ms != 0 && (age_ms == 0 || age_ms > policy.keep_for_ms));
 }
 
+std::deque<SlotId> SlotsOf(Member& member, const placement::KeyspaceInfo& info) {
+  const uint32_t ring_size = member.map().Get()->ring().ring_size();
+  if (info.options.placement == placement::Placement::kWhole) {
+    return {placement::SlotOf(info, {}, ring_size)};
+  }
+  std::deque<SlotId> slots;
+  for (uint32_t slot = 0; slot < ring_size; ++slot) slots.emplace_back(static_cast<uint16_t>(slot));
+  return slots;
+}
+
+// Logs a Trim with the keyspace's settings in the first few of `slots`. One answer for each.
+std::vector<Result<state::Applied>> TrimFirst(Member& member, const ReplicatedKv& kv,
+                                              const std::deque<SlotId>& slots) {
+  constexpr size_t kTrimsAtOnce = 64;
+  const placement::KeyspaceInfo& info = kv.info();
+  const state::Trim trim{{member.steps().WallNanos() / 1'000'000, info.options.history}};
+  std::vector<cluster::SlotStep> steps(std::min(slots.size(), kTrimsAtOnce));
+  for (size_t i = 0; i < steps.size(); ++i) {
+    steps[i].group = kv.GroupOf(slots[i]);
+    steps[i].keyspace = info.id;
+    steps[i].command = state::EncodeCommand({slots[i], info.id}, 0, trim);
+  }
+  return member.steps().DoAll(std::move(steps));
+}
+
 }  // namespace
 
 Status FinishSweepsBefore(const placement::HistoryChange& change, Member& member,
                           const std::string& name, MapKeeper::TimePoint deadline) {
-  constexpr size_t kSweepsAtOnce = 64;
   const auto kv = member.keyspaces().Find(name, std::nullopt);
   if (!kv) return {};  // the edit of the map reports that
   const placement::KeyspaceInfo& info = (*kv)->info();
   const HistoryPolicy& policy = info.options.history;
   if (info.options.IsEventual() || policy.epoch <= 1 || !RaisesLimit(change, policy)) return {};
-  const uint32_t ring_size = member.map().Get()->ring().ring_size();
-  std::deque<SlotId> pending;
-  if (info.options.placement == placement::Placement::kWhole) {
-    pending.push_back(placement::SlotOf(info, {}, ring_size));
-  } else {
-    for (uint32_t slot = 0; slot < ring_size; ++slot)
-      pending.emplace_back(static_cast<uint16_t>(slot));
-  }
+  std::deque<SlotId> pending = SlotsOf(member, info);
   while (!pending.empty()) {
     if (std::chrono::steady_clock::now() > deadline) {
       return Fail(ErrorCode::kBusy,
                   "the nodes are still deleting history for the last change; try again later");
     }
-    const state::Trim trim{{member.steps().WallNanos() / 1'000'000, policy}};
-    std::vector<cluster::SlotStep> steps(std::min(pending.size(), kSweepsAtOnce));
-    for (size_t i = 0; i < steps.size(); ++i) {
-      steps[i].group = (*kv)->GroupOf(pending[i]);
-      steps[i].keyspace = info.id;
-      steps[i].command = state::EncodeCommand({pending[i], info.id}, 0, trim);
-    }
-    for (const Result<state::Applied>& answer : member.steps().DoAll(std::move(steps))) {
+    for (const Result<state::Applied>& answer : TrimFirst(member, **kv, pending)) {
       // Without Error::ask, which names the slot's leader and not that of the cluster map.
       if (!answer) return Fail(answer.error().code, answer.error().message);
       if (answer->version != 0) pending.push_back(pending.front());
       pending.pop_front();
     }
+  }
+  return {};
+}
+
+bool OnlyLowersLimits(const placement::HistoryChange& change, Member& member,
+                      const std::string& name) {
+  const auto kv = member.keyspaces().Find(name, std::nullopt);
+  if (!kv) return false;
+  const HistoryPolicy& policy = (*kv)->info().options.history;
+  const bool changes =
+      change.keep_versions.value_or(policy.keep_versions) != policy.keep_versions ||
+      change.keep_for_ms.value_or(policy.keep_for_ms) != policy.keep_for_ms;
+  return changes && !RaisesLimit(change, policy);
+}
+
+Status ApplySettingsToSlots(Member& member, const std::string& name,
+                            MapKeeper::TimePoint deadline) {
+  constexpr std::chrono::seconds kElectionWait{5};
+  constexpr std::chrono::milliseconds kRetryAfter{100};
+  const MemberReport report = member.LastReport();
+  const auto has_map = [&](const MemberReport::Peer& peer) {
+    return peer.map_epoch >= report.map_epoch;
+  };
+  if (std::ranges::all_of(report.peers, has_map)) return {};
+  const auto kv = member.keyspaces().Find(name, std::nullopt);
+  if (!kv || (*kv)->info().options.IsEventual() || !(*kv)->info().options.history.IsOn()) return {};
+  const auto retries_end = std::chrono::steady_clock::now() + kElectionWait;
+  std::deque<SlotId> pending = SlotsOf(member, (*kv)->info());
+  while (!pending.empty()) {
+    std::optional<Error> failure;
+    for (const Result<state::Applied>& answer : TrimFirst(member, **kv, pending)) {
+      if (!answer) failure = answer.error();
+      if (!answer) pending.push_back(pending.front());
+      pending.pop_front();
+    }
+    const auto now = std::chrono::steady_clock::now();
+    if ((failure && now > retries_end) || (!pending.empty() && now > deadline)) {
+      return Fail(ErrorCode::kUnknownOutcome,
+                  "the settings are saved, but some slots still follow the old ones (" +
+                      (failure ? failure->message : "the deadline passed") +
+                      "); repeat the command when all nodes are reachable");
+    }
+    if (failure) fiber::SleepFor(kRetryAfter);
   }
   return {};
 }
