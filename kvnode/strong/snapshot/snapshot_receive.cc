@@ -301,6 +301,13 @@ void SnapshotReceiver::Installed(Group& group, Transfer& transfer) {
   group.void_before = transfer.void_before;
   group.erasing = group.distrusted = group.stuck = group.incomplete = group.unreadable = false;
   shared_.table.PublishApplied(group.id(), group.applied);
+  // No applied entry has announced the TTLs and history timers that came with the snapshot.
+  if (const auto view = shared_.world.store.NewView()) {
+    const auto keyspaces = ReadKeyspaces(**view, group.id());
+    for (const KeyspaceId keyspace : keyspaces.value_or(std::vector<KeyspaceId>())) {
+      shared_.table.dues().Note({SlotOf(group.id()), keyspace}, 1);
+    }
+  }
   shared_.Touch(group);
   ++shared_.counters.snapshots_installed;
   End(group.id(), SnapshotAnswer::kInstalled);

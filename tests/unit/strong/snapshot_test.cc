@@ -198,6 +198,10 @@ TEST_P(SnapshotTest, BringsBackWhoMissedMoreThanTheLogHas) {
   cluster.Isolate(away, false);
   cluster.Run(10'000);
   EXPECT_GE(cluster.engine(away).counters().snapshots_installed, 1u);
+  // The expirer looks for the timers that came with the snapshot.
+  const std::vector<state::Scope> due = cluster.engine(away).reads().dues().Take(1);
+  ASSERT_EQ(due.size(), 1u);
+  EXPECT_EQ(std::pair(due[0].slot, due[0].keyspace), std::pair(kScope.slot, kScope.keyspace));
   ExpectEqualData(cluster, leader, away);
   ASSERT_TRUE(cluster.Put(leader, "after", "x"));
   cluster.Run(1'000);
