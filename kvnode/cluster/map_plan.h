@@ -38,6 +38,10 @@ struct PeerState {
   // Of a node that is not expected: what the control nodes say. Nothing: they do not answer.
   std::optional<Liveness> reported{};
   bool IsMissing() const { return is_expected && health.liveness != Liveness::kAlive; }
+  // By this node's own observation, or by that of the control nodes.
+  bool IsSuspect() const {
+    return is_expected ? IsMissing() : reported.value_or(Liveness::kAlive) != Liveness::kAlive;
+  }
 };
 
 // Why a node that has been down for heal_after_ms keeps its slots.

@@ -10,6 +10,7 @@ from harness import ClusterTest, main, wait_until
 from history import Workload, clients_of
 from kv_wire import I32, I64, Refused
 from node_harness import Kvnode
+from repair_harness import copy_directory, restore_directory
 from rounds import rounds
 
 KEYS = 100
@@ -97,10 +98,34 @@ class Replaced(ClusterTest):
             for key in keys:
                 self.assertEqual((client.get('single', key), client.get('ks', key)), (b'y', b'x'))
 
-    def test_slots_that_move_to_it_later_are_not_given_up(self):
-        def replicas_on(node):
-            return self.cluster.status(node)[REPLICAS]
+    def replicas_on(self, node):
+        return self.cluster.status(node)[REPLICAS]
 
+    def create_single(self):
+        with self.cluster.client() as client:
+            client.keyspace_create('single', replicas=1)
+            client.put('single', 'key-0', 'x')
+        wait_until(lambda: sum(map(self.replicas_on, self.nodes)) == len(self.nodes) + RING_SIZE,
+                   'each slot has one replica')
+
+    def test_slots_that_move_to_it_later_are_not_given_up(self):
+        self.create_single()
+        self.nodes[1].kill()
+        shutil.rmtree(self.directory_of(self.nodes[1]))
+        self.assert_gives_up_only_its_own_slots()
+
+    def test_slots_that_move_to_an_old_copy_later_are_not_given_up(self):
+        node = self.nodes[1]
+        node.stop()
+        copy_directory(node)
+        node.start()
+        self.create_single()
+        node.kill()
+        restore_directory(node)
+        self.assert_gives_up_only_its_own_slots()
+
+    def assert_gives_up_only_its_own_slots(self):
+        """The second node has lost its slots of "single", and is down."""
         def drains_source(node):
             with contextlib.suppress(Refused), node.connect() as connection:
                 connection.call('node_update', {1: I64(3), 2: I32(0), 4: True})
@@ -108,13 +133,8 @@ class Replaced(ClusterTest):
             return False  # it does not lead the cluster map
         keys = [f'key-{number}' for number in range(8 * RING_SIZE)]
         first, replaced, source = self.nodes
+        replicas_on = self.replicas_on
         with self.cluster.client() as client:
-            client.keyspace_create('single', replicas=1)
-            client.put('single', keys[0], 'x')
-            wait_until(lambda: sum(map(replicas_on, self.nodes)) == len(self.nodes) + RING_SIZE,
-                       'each slot has one replica')
-            replaced.kill()
-            shutil.rmtree(self.directory_of(replaced))
             replaced.start('--give-up-lost-slots')
             replaced.await_said('were reset to empty')
             for key in keys:

@@ -7,7 +7,7 @@ hundred_nodes.py has the full size.
 
 import signal
 
-from admin_harness import AdminTest
+from admin_harness import VOTERS, AdminTest
 from cluster_harness import LEADERS, metaring
 from harness import main, wait_until
 from kv_wire import NOT_FOUND, PERMISSION_DENIED, UNAVAILABLE, Refused, frame
@@ -158,12 +158,16 @@ class EighteenNodes(AdminTest):
     def leaders(self, nodes):
         return sum(self.cluster.status(node)[LEADERS] for node in nodes)
 
-    def assert_writes_avoid(self, frozen, coordinator):
-        """A generated client does not retry, so a write that is forwarded to `frozen` fails."""
+    def await_silence(self, node, milliseconds):
+        """As the first node, a control node, sees it."""
         def silent_ms():
             peers = self.cluster.status(self.nodes[0])[PEERS]
-            return next(each[SILENT_MS] for each in peers if self.nodes[each[1] - 1] is frozen)
-        wait_until(lambda: silent_ms() > 6000, 'the control nodes have reported it for a while')
+            return next(each[SILENT_MS] for each in peers if self.nodes[each[1] - 1] is node)
+        wait_until(lambda: silent_ms() > milliseconds, 'it has been silent for a while')
+
+    def assert_writes_avoid(self, frozen, coordinator):
+        """A generated client does not retry, so a write that is forwarded to `frozen` fails."""
+        self.await_silence(frozen, 6000)
         with coordinator.connect() as client:
             for number in range(100):
                 client.put('loose', f'key-{number}', 'value')
@@ -173,6 +177,11 @@ class EighteenNodes(AdminTest):
         self.create('ks', keys=200)
         self.kvctl('keyspace', 'create', 'loose', '--mode', 'eventual')
         self.kvctl('cluster', 'wait')
+        self.kvctl('backup', '--keyspace', 'ks', self.directory / 'backup')
+        with self.nodes[-1].connect() as client:
+            client.health()
+            self.kvctl('restore', self.directory / 'backup', '--keyspace', 'copy')
+            client.call('snapshot_create', {1: {1: 'copy'}, 2: 'first'})  # it knows of the finish
         self.assertIn('18 of 18 are up', self.kvctl('status').decode())
         self.assertIn('node-18 ', self.kvctl('status', '--all').decode())
 
@@ -196,6 +205,28 @@ class EighteenNodes(AdminTest):
         self.assertFalse([line for line in lines if line.split()[:2] == ['1', 'node-1']])
         self.assertIn('and 7 more', self.kvctl('doctor', status=1).decode())
         self.assertIn('node-18 is unreachable', self.kvctl('doctor', '--all', status=1).decode())
+
+    def test_fewer_replicas_leave_a_majority_beside_a_silent_node(self):
+        self.start(18, ring_size=64)
+        self.create('ks')
+        for replicas in 4, 3:  # the keyspace gets groups of its own
+            self.alter('ks', replicas)
+        victim = max(self.nodes[5:], key=lambda node: len(self.reports(node)))
+        self.environment['METARING_ENDPOINTS'] = self.nodes[0].address
+        victim.freeze()
+        self.addCleanup(victim.thaw)
+        self.await_silence(victim, 5000)
+        self.kvctl('keyspace', 'alter', 'ks', '--replicas', 2)
+        others = [node for node in self.nodes if node is not victim]
+
+        def pairs():
+            return [each[VOTERS] for node in others for each in self.reports(node)
+                    if len(each[VOTERS]) == 2]
+        wait_until(lambda: len(pairs()) > 64, 'most groups have two voters')
+        keyspace = self.keyspace('ks')
+        for number in range(300):
+            keyspace.put(f'key-{number}', 'value')
+        self.assertNotIn(self.nodes.index(victim) + 1, sum(pairs(), []))
 
 
 if __name__ == '__main__':

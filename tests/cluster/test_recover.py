@@ -6,7 +6,7 @@ import os
 import subprocess
 
 from admin_harness import AdminTest, balances_after
-from harness import COMMAND_SECONDS, Worker, main
+from harness import COMMAND_SECONDS, Worker, main, wait_until
 from node_harness import KVCTL, Kvnode
 
 
@@ -65,6 +65,30 @@ class Recover(RecoverTest):
         self.await_status()
         self.lose(3)
         self.assert_keys('bank', writer.done)
+
+    def recover_without_knowing_a_fourth_node(self, version):
+        self.start(ring_size=8, version=version)
+        self.kvctl('keyspace', 'create', 'ks')
+        self.await_voters(3)
+        self.lose(1)
+        self.add_node()
+        self.lose(2, 3, 4)
+        self.nodes[0].start()
+        self.recover('2,3', '--yes')
+
+    def test_lost_nodes_stay_out_although_the_survivor_has_missed_an_addition(self):
+        self.recover_without_knowing_a_fourth_node(version=None)
+        lost = self.nodes[1]
+        self.assertIn('was removed from the cluster', lost.refuse(status=70))
+        self.assertIn('set a new node.id', lost.refuse())
+
+    def test_a_survivor_of_version_1_is_no_old_copy_after_an_upgrade(self):
+        self.recover_without_knowing_a_fourth_node(version=1)
+        self.kvctl('cluster', 'upgrade', '--yes')
+        unknown = self.nodes[3].start()
+        wait_until(lambda: 'node=2 from=suspect to=dead' in unknown.said(), 'seconds have passed')
+        self.assertIsNone(self.nodes[0].process.poll())
+        self.kvctl('put', 'ks', 'key', 'value', '-e', self.nodes[0].address)
 
     def test_an_interrupted_run_is_completed_and_the_lost_nodes_stay_out(self):
         self.start()

@@ -115,7 +115,11 @@ void SimMembers::Converge(SimNode& node, cluster::Actions::Converge how) {
     if (known->second.configuration_index < status->configuration_index) known->second = *status;
     return status;
   };
-  const auto is_alive = [&](NodeId peer) { return !process.controller.missing().contains(peer); };
+  std::set<NodeId> suspects;
+  for (const cluster::PeerState& peer : process.controller.peers()) {
+    if (peer.IsSuspect()) suspects.insert(peer.node);
+  }
+  const auto is_alive = [&](NodeId peer) { return !suspects.contains(peer); };
   const uint64_t rollbacks = node.engine().counters().rollbacks;
   cluster::ConvergenceWork work = cluster::PlanConvergence(
       {*member.view, node.id(), look, is_alive, how.map_is_stale, how.asks_if_left,

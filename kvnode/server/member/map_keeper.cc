@@ -50,6 +50,16 @@ bool HasSameReplicas(const placement::ClusterMap& one, const placement::ClusterM
   return one.nodes == other.nodes && one.tokens == other.tokens && one.classes == other.classes;
 }
 
+// The survivors of `cluster recover` may have missed changes, so that their map does not follow
+// from that of a lost node. The saved map also keeps this node from starting again.
+void StopIfFenced(const MapKeeper::Parts& parts, const ClusterState& newer) {
+  const placement::ClusterNode* const self = FindNode(newer.map, parts.self);
+  if (self == nullptr || self->state != placement::NodeState::kRemoved) return;
+  (void)cluster::SaveMap(parts.disk, newer);
+  FatalExit(kMapLog, fmt::format("node {} was removed from the cluster by `kvctl cluster recover`",
+                                 parts.self.value()));
+}
+
 }  // namespace
 
 MapKeeper::MapKeeper(const Parts& parts)
@@ -87,6 +97,7 @@ bool MapKeeper::Take(ClusterState&& state) {
   if (now != nullptr && now->epoch() >= state.map.epoch) return false;
   const Status follows = now == nullptr ? Status() : ValidateChange(now->map(), state.map);
   if (!follows) {
+    StopIfFenced(parts_, state);
     LogError(kMapLog, "rejected the cluster map of epoch {}: {}", state.map.epoch,
              follows.error().message);
     return false;

@@ -302,14 +302,7 @@ bool Member::IsAlive(NodeId node) const {
 bool Member::IsSuspect(NodeId node) const {
   const MutexLock lock(mutex_);
   const auto peer = std::ranges::find(peers_, node, &MemberReport::Peer::node);
-  if (peer == peers_.end()) return false;
-  if (peer->is_expected) return peer->IsMissing();
-  return peer->reported && peer->reported != cluster::Liveness::kAlive;
-}
-
-bool Member::IsMissing(NodeId node) const {
-  const MutexLock lock(mutex_);
-  return missing_.contains(node);
+  return peer != peers_.end() && peer->IsSuspect();
 }
 
 // --- looks ---------------------------------------------------------------------------------------

@@ -137,7 +137,6 @@ class Member : private cluster::PeerEvents {
   void Writable(NodeId peer) override;
   // It was heard of lately.
   bool IsAlive(NodeId node) const;
-  bool IsMissing(NodeId node) const;
   bool IsSuspect(NodeId node) const;  // missing here, or at the control nodes
   bool IsAlone() const;
   size_t CountLeaderless(const placement::KeyspaceOptions& options) const;
@@ -224,7 +223,6 @@ class Member : private cluster::PeerEvents {
   std::vector<cluster::PeerLinkStatus> refused_ GUARDED_BY(mutex_);
   std::map<std::string, std::string> disagreements_ GUARDED_BY(mutex_);  // by what they are about
   std::vector<MemberReport::Peer> peers_ GUARDED_BY(mutex_);
-  std::set<NodeId> missing_ GUARDED_BY(mutex_);
   cluster::HealingHold hold_ GUARDED_BY(mutex_) = cluster::HealingHold::kNone;
   std::optional<uint64_t> unplaced_ GUARDED_BY(mutex_);
   int64_t unplaced_epoch_ GUARDED_BY(mutex_) = 0;

@@ -159,14 +159,27 @@ void Member::GiveUpLost(strong::Engine& engine, const cluster::MapView& view) {
   if (!is_allowed && unused.empty()) return all_alive_since_ns_.reset();
   const int64_t now_ns = parts_.clock.MonotonicNanos();
   const cluster::ConvergenceInput input = InputOf(engine, view);
-  const std::vector<NodeId> others = OtherNodes(view, input.self);
-  // In a large cluster, only the control nodes notice that any node is down.
-  const bool all_alive = std::ranges::all_of(
-      others, [&](NodeId node) { return input.is_alive(node) && !IsSuspect(node); });
+  std::vector<GroupId> lost = LostGroups(input);
+  std::erase_if(
+      lost, [&](GroupId group) { return !is_allowed && !unused.contains(strong::ClassOf(group)); });
+  // A leader does not contact a full node about a slot that should move there.
+  const bool is_full = std::ranges::count(view.map().full_nodes, input.self) > 0;
+  const std::vector<MemberReport::Peer> peers = LastReport().peers;
+  if (lost.empty() || is_full || std::ranges::any_of(peers, &MemberReport::Peer::IsSuspect)) {
+    return all_alive_since_ns_.reset();
+  }
+  // A node that has the slot may reach the control nodes but not this one, so each must answer
+  // directly. In a large cluster most of them get no regular heartbeats.
+  bool all_alive = true;
+  for (const MemberReport::Peer& peer : peers) {
+    all_alive = all_alive && peer.health.liveness == cluster::Liveness::kAlive;
+    const bool is_due =
+        now_ns - peer.health.heard_at_ns > cluster::ControllerLimits().beat_every_ns;
+    if (!peer.is_expected && is_due) links_->Beat(peer.node);
+  }
   if (!all_alive || !all_alive_since_ns_) all_alive_since_ns_ = now_ns;
   if (now_ns < *all_alive_since_ns_ + kGiveUpAfterNs) return;
-  for (const GroupId group : LostGroups(input)) {
-    if (!is_allowed && !unused.contains(strong::ClassOf(group))) continue;
+  for (const GroupId group : lost) {
     given_up_.insert(group);
     engine.DestroyGroup(group, [this](const Status&) { Wake(); });
   }

@@ -12,6 +12,7 @@
 #include "kvnode/cluster/eventual_plan.h"
 #include "kvnode/cluster/map_edit.h"
 #include "kvnode/cluster/split_driver.h"
+#include "kvnode/placement/fence.h"
 #include "kvnode/server/eventual/eventual_node.h"
 #include "kvnode/server/member/member.h"
 
@@ -146,11 +147,14 @@ void Member::FollowUnknownPeer() {
   // A lone node saves the map before it admits a second one, so this is an old copy. It has led all
   // groups since its start, and rejoining would stop every slot of the cluster as diverged.
   const bool is_alone = OtherNodes(*view, NodeId(identity().node_id)).empty();
-  // A survivor of `cluster recover` may not know a lost node. Version 1 does not record recoveries.
+  // A survivor of `cluster recover` may not know a lost node. Version 1 does not record recoveries,
+  // so after an upgrade only the jump of the epoch shows one.
   const placement::ClusterMap& map = view->map();
-  const bool may_be_lost = map.version >= placement::kClusterVersion2
-                               ? peer->map_epoch < map.recovery_epoch
-                               : !is_ahead && map.nodes.size() > 1;
+  const bool spans_recovery = map.version < placement::kClusterVersion2
+                                  ? !is_ahead
+                                  : map.epoch - peer->map_epoch > placement::kFenceEpochSkip / 2;
+  const bool may_be_lost = map.recovery_epoch != 0 ? peer->map_epoch < map.recovery_epoch
+                                                   : spans_recovery && map.nodes.size() > 1;
   if (is_alone && !may_be_lost) {
     FatalExit(kTendLog,
               fmt::format("heard from node {}: {}", peer->node.value(), store_->MarkOldCopy()));
@@ -205,7 +209,6 @@ void Member::Control(int64_t now_ns) {
   {
     const MutexLock lock(mutex_);
     peers_ = controller_->peers();
-    missing_ = controller_->missing();
     hold_ = controller_->hold();
     unplaced_ = controller_->unplaced();
     unplaced_epoch_ = seen.view->epoch();
@@ -383,7 +386,7 @@ cluster::ConvergenceInput Member::InputOf(const strong::Engine& engine,
                                           const cluster::MapView& view) {
   return {view, NodeId(store_->identity().node_id),
           [&engine](GroupId group) { return engine.Look(group); },
-          [this](NodeId node) { return !IsMissing(node); }};
+          [this](NodeId node) { return !IsSuspect(node); }};
 }
 
 void Member::ConvergeIn(strong::Engine& engine, cluster::Actions::Converge how, bool nearly_full) {
@@ -403,8 +406,7 @@ void Member::ConvergeIn(strong::Engine& engine, cluster::Actions::Converge how, 
   });
   NoteLost(*view, work);
   // A slot that moves here looks lost until its leader has reached the new replica.
-  if (std::ranges::any_of(work.create, &ConvergenceWork::NewReplica::returns))
-    all_alive_since_ns_.reset();
+  if (!work.create.empty()) all_alive_since_ns_.reset();
   PerformConvergence(engine, *view, work, [this](GroupId created) {
     NoteCreated(created);
     Wake();
