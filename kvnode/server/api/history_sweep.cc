@@ -19,6 +19,11 @@ bool RaisesLimit(const placement::HistoryChange& change, const HistoryPolicy& po
          (policy.keep_for_ms != 0 && (age_ms == 0 || age_ms > policy.keep_for_ms));
 }
 
+// During a restore, trimming a deletion would let an older value of the key come back.
+bool MayTrim(const placement::KeyspaceOptions& options) {
+  return !options.IsEventual() && options.filled_from == 0;
+}
+
 std::deque<SlotId> SlotsOf(Member& member, const placement::KeyspaceInfo& info) {
   const uint32_t ring_size = member.map().Get()->ring().ring_size();
   if (info.options.placement == placement::Placement::kWhole) {
@@ -52,7 +57,7 @@ Status FinishSweepsBefore(const placement::HistoryChange& change, Member& member
   if (!kv) return {};  // the edit of the map reports that
   const placement::KeyspaceInfo& info = (*kv)->info();
   const HistoryPolicy& policy = info.options.history;
-  if (info.options.IsEventual() || policy.epoch <= 1 || !RaisesLimit(change, policy)) return {};
+  if (!MayTrim(info.options) || policy.epoch <= 1 || !RaisesLimit(change, policy)) return {};
   std::deque<SlotId> pending = SlotsOf(member, info);
   while (!pending.empty()) {
     if (std::chrono::steady_clock::now() > deadline) {
@@ -90,7 +95,7 @@ Status ApplySettingsToSlots(Member& member, const std::string& name,
   };
   if (std::ranges::all_of(report.peers, has_map)) return {};
   const auto kv = member.keyspaces().Find(name, std::nullopt);
-  if (!kv || (*kv)->info().options.IsEventual() || !(*kv)->info().options.history.IsOn()) return {};
+  if (!kv || !MayTrim((*kv)->info().options) || !(*kv)->info().options.history.IsOn()) return {};
   const auto retries_end = std::chrono::steady_clock::now() + kElectionWait;
   std::deque<SlotId> pending = SlotsOf(member, (*kv)->info());
   while (!pending.empty()) {

@@ -41,9 +41,8 @@ class RollbackWatch {
 
   // Once, when the replicas are restored.
   void Start();
-  // The peer has accepted this node's mark, or is unreachable.
-  void StopAwaiting(NodeId peer);
-  void NoteAccepted(NodeId peer);  // the first of those two
+  void NoteAccepted(NodeId peer);  // it has accepted this node's mark
+  void StopAwaiting(NodeId peer);  // it is unreachable
   uint64_t process() const { return own_.process; }
   // False: the sender was rolled back, and its message must be dropped.
   bool Judge(NodeId from, const LogMark& mark);
