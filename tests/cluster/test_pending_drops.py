@@ -115,6 +115,21 @@ class PendingDrops(AdminTest):
         with self.subTest('kvctl'):
             self.assertEqual(self.kvctl('get', 'ks', 'key').strip(), b'new')
         self.assertEqual(client.keyspace('loose').get('key', consistency='quorum'), b'new')
+        self.assertIn(b'loose', self.kvctl('keyspace', 'list').split())
+        self.assertEqual(self.only_the_last_node().get('ks', 'key'), b'new')
+        self.assertEqual(len(self.only_the_last_node().keyspace_list()), 2)
+
+    def test_a_higher_history_limit_of_an_eventual_keyspace_needs_every_node(self):
+        self.create('loose', '--mode', 'eventual', '--keep-versions', 3)
+        self.isolate_the_last_node()
+        self.kvctl('keyspace', 'alter', 'loose', '--keep-versions', 2)
+        higher = 'keyspace', 'alter', 'loose', '--keep-versions', 6
+        for _ in range(2):
+            self.kvctl(*higher, status=1)
+            self.assertIn('node 3 does not have them', self.said)
+        self.network.heal()
+        self.await_status()
+        self.kvctl(*higher)
 
     def test_a_backup_through_a_node_that_is_cut_off_has_the_history(self):
         self.create('ks')

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "kvnode/server/api/history_sweep.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <deque>
@@ -93,9 +95,19 @@ Status ApplySettingsToSlots(Member& member, const std::string& name,
   const auto has_map = [&](const MemberReport::Peer& peer) {
     return peer.map_epoch >= report.map_epoch;
   };
-  if (std::ranges::all_of(report.peers, has_map)) return {};
+  const auto behind = std::ranges::find_if_not(report.peers, has_map);
+  if (behind == report.peers.end()) return {};
   const auto kv = member.keyspaces().Find(name, std::nullopt);
-  if (!kv || !MayTrim((*kv)->info().options) || !(*kv)->info().options.history.IsOn()) return {};
+  if (!kv || !(*kv)->info().options.history.IsOn()) return {};
+  // Without a log, no replica can be told. What one of them trims, all others drop too.
+  if ((*kv)->info().options.IsEventual()) {
+    return Fail(ErrorCode::kUnknownOutcome,
+                fmt::format("the settings are saved, but node {} does not have them and can still "
+                            "delete versions under the old ones; repeat the command when all nodes "
+                            "are reachable",
+                            behind->node.value()));
+  }
+  if (!MayTrim((*kv)->info().options)) return {};
   const auto retries_end = std::chrono::steady_clock::now() + kElectionWait;
   std::deque<SlotId> pending = SlotsOf(member, (*kv)->info());
   while (!pending.empty()) {

@@ -25,7 +25,8 @@ bool OnlyLowersLimits(const placement::HistoryChange& change, Member& member,
                       const std::string& name);
 
 // After a change of the history settings: unless every node has the map, this logs the settings in
-// every slot of a strong keyspace. kUnknownOutcome if a slot cannot be reached.
+// every slot of a strong keyspace. kUnknownOutcome if a slot cannot be reached, or if the
+// keyspace is eventual.
 Status ApplySettingsToSlots(Member& member, const std::string& name, MapKeeper::TimePoint deadline);
 
 }  // namespace metaring::server
