@@ -60,14 +60,13 @@ Status Ended(const Result<Done>& outcome) {
 // `ask(deadline)` gets a list. One from a node that is cut off from the cluster map is used only if
 // the other nodes have no better one within a few seconds.
 template <typename AskOnce>
-auto AskForConfirmed(RemoteCluster& cluster, Unconfirmed unconfirmed,
-                     RemoteCluster::TimePoint deadline, const AskOnce& ask) {
+auto AskForConfirmed(RemoteCluster& cluster, RemoteCluster::TimePoint deadline,
+                     const AskOnce& ask) {
   constexpr std::chrono::nanoseconds kSearchMax = std::chrono::seconds(6);
   constexpr size_t kStrideMax = 16;
-  // The endpoints may name only such a node. Even its old map names others.
-  if (unconfirmed == Unconfirmed::kRefused && !cluster.router().epoch()) cluster.maps().Want();
   auto reply = ask(deadline);
   if (!reply || !reply->unconfirmed) return reply;
+  // The endpoints may name only this node. Even its old map names others.
   fiber::Baton has_map;
   cluster.maps().WhenKnown([&has_map] { has_map.Post(); });
   has_map.Wait();
@@ -163,7 +162,7 @@ Result<std::vector<KeyspaceInfo>> RemoteAdmin::ListKeyspaces(TimePoint deadline,
           ->Start<Reply>(begin, std::move(done));
     });
   };
-  ASSIGN_OR_RETURN(Reply reply, AskForConfirmed(cluster_, unconfirmed, deadline, ask));
+  ASSIGN_OR_RETURN(Reply reply, AskForConfirmed(cluster_, deadline, ask));
   return ListFromWire<KeyspaceInfo>(std::move(reply.keyspaces));
 }
 
@@ -282,7 +281,7 @@ Result<std::vector<Grant>> RemoteAdmin::ListGrants(const std::string& client, Ti
     return Ask<wire::GrantListReply>(cluster_, kGrantList, request, Repeatable::kAlways, until,
                                      kWholeReply);
   };
-  ASSIGN_OR_RETURN(auto reply, AskForConfirmed(cluster_, unconfirmed, deadline, ask));
+  ASSIGN_OR_RETURN(auto reply, AskForConfirmed(cluster_, deadline, ask));
   return ListFromWire<Grant>(std::move(reply.grants));
 }
 
