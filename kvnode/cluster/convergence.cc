@@ -2,6 +2,7 @@
 #include "kvnode/cluster/convergence.h"
 
 #include <algorithm>
+#include <map>
 #include <utility>
 
 #include "kvnode/base/plant.h"
@@ -16,8 +17,11 @@ using strong::MemberStatus;
 
 // More than are on their way to one that keeps up.
 constexpr uint64_t kFarEntries = 1024;
-// A node leads so small a part more than its share before it hands anything over.
-constexpr size_t kExcessPart = 8;
+
+// By how many groups a node may lead more or fewer than its share before leaderships move.
+size_t ToleranceOf(size_t share) {
+  return std::max<size_t>(share / 8, 1);
+}
 
 bool Has(const std::vector<NodeId>& nodes, NodeId node) {
   return std::find(nodes.begin(), nodes.end(), node) != nodes.end();
@@ -68,6 +72,12 @@ class Planner {
   }
 
  private:
+  // The slots that have a replica here and whose preference list begins with one node.
+  struct Share {
+    size_t slots = 0;
+    size_t led_by_others = 0;
+  };
+
   void PlanMapGroup() {
     founders_.clear();
     // A new cluster begins with the map's group, on its only node.
@@ -95,7 +105,8 @@ class Planner {
     if (founding_ && founders_.empty()) return;
     bool made_all = true;
     handovers_.clear();
-    leads_ = first_of_ = 0;
+    shares_.clear();
+    leads_ = 0;
     std::vector<NodeId> target;
     for (uint32_t number = 0; number < input_.view.ring().ring_size(); ++number) {
       const SlotId slot(static_cast<uint16_t>(number));
@@ -109,7 +120,7 @@ class Planner {
         PlanReplica(group, ack, target);
       }
     }
-    HandOverExcess();
+    BalanceLeaders();
     if (founding_ && made_all) work_.founded.push_back(ClassIdOf(replica_class));
   }
 
@@ -183,7 +194,12 @@ class Planner {
     }
     Note(*status, target);
     const bool is_first = !target.empty() && target.front() == input_.self;
-    if (is_first) ++first_of_;
+    if (!target.empty()) {
+      Share& share = shares_[target.front()];
+      ++share.slots;
+      const NodeId leader = status->role == raft::Role::kLeader ? input_.self : status->leader;
+      if (leader != NodeId() && leader != target.front()) ++share.led_by_others;
+    }
     if (status->role != raft::Role::kLeader) {
       // While the ring wants it, it is about to join, and meets configurations of before.
       if (!is_wanted) PlanUnwanted(*status, target);
@@ -255,11 +271,16 @@ class Planner {
     return true;
   }
 
-  void HandOverExcess() {
-    const size_t fair = first_of_ + std::max<size_t>(first_of_ / kExcessPart, 1);
+  // A node can fall far short of its share although no other exceeds its own by much.
+  void BalanceLeaders() {
+    const size_t own = shares_[input_.self].slots;
     for (const auto& [status, to] : handovers_) {
-      if (leads_ <= fair) return;
-      if (Handover(status, to)) --leads_;
+      Share& share = shares_[to];
+      const bool has_excess = leads_ > own + ToleranceOf(own);
+      const bool falls_short = share.led_by_others > ToleranceOf(share.slots);
+      if (!(has_excess || falls_short) || !Handover(status, to)) continue;
+      --leads_;
+      --share.led_by_others;
     }
   }
 
@@ -285,7 +306,7 @@ class Planner {
   bool returns_ = false;
   std::vector<std::pair<GroupStatus, NodeId>> handovers_;
   size_t leads_ = 0;
-  size_t first_of_ = 0;  // slots of which this node is the first replica
+  std::map<NodeId, Share> shares_;
 };
 
 }  // namespace

@@ -282,6 +282,25 @@ TEST_F(ConvergenceTest, WhoLeadsMoreThanItsShareHandsOverToTheFirstOfTheList) {
   }
 }
 
+TEST_F(ConvergenceTest, ANodeThatLacksOneSlotAtEachPeerGetsThemBack) {
+  Map(3, true);
+  Has(kMapGroup, Role::kLeader, {1, 2, 3});
+  std::vector<GroupId> of_third;
+  for (uint32_t slot = 0; slot < kRingSize; ++slot) {
+    const NodeId first(Target(GroupAt(slot)).front());
+    Has(GroupAt(slot), first == kSelf ? Role::kLeader : Role::kFollower, {1, 2, 3}).leader = first;
+    if (first == NodeId(3)) of_third.push_back(GroupAt(slot));
+  }
+  groups_[of_third[0]].role = Role::kLeader;
+  groups_[of_third[0]].leader = kSelf;
+  EXPECT_TRUE(Plan().transfer.empty()) << "one slot is within the tolerance";
+  groups_[of_third[1]].leader = NodeId(2);
+  const ConvergenceWork work = Plan();
+  ASSERT_EQ(work.transfer.size(), 1U);
+  EXPECT_EQ(work.transfer[0].group, of_third[0]);
+  EXPECT_EQ(work.transfer[0].to, NodeId(3));
+}
+
 TEST_F(ConvergenceTest, FollowersCampaignInTheOrderOfTheListWithoutTheLeader) {
   Map(3, true);
   for (uint32_t slot = 0; slot < kRingSize; ++slot) {

@@ -245,6 +245,21 @@ TEST_F(ClusterTest, AKeyspaceReachesItsReplicasAndItsLeadersAreSpread) {
   }
 }
 
+// Both other nodes win some of its slots in elections.
+TEST_F(ClusterTest, LeadersAreSpreadAfterANodeMissedTheCreation) {
+  Init();
+  ASSERT_TRUE(Eventually([&] {
+    const auto status = clients_[0]->Call<Rpc::kNodeStatus>({});
+    return status && status->leaders == 1 && status->under_replicated == 0;
+  }));
+  Kill(2);
+  ASSERT_TRUE(Ask<Rpc::kKeyspaceCreate>(CreateOf("ks")));
+  PutMany("v");
+  Return(2);
+  EXPECT_TRUE(Eventually([&] { return IsSettled(); }));
+  ExpectMany("v");
+}
+
 TEST_F(ClusterTest, WhoDoesNotLeadSaysWhereToAsk) {
   Init();
   Create("ks");
@@ -267,7 +282,7 @@ TEST_F(ClusterTest, AnyOneNodeMayGoAndComeBack) {
     ExpectMany(std::to_string(i));
     PutMany(std::to_string(i + 1));
     Return(i);
-    EXPECT_TRUE(Eventually([&] { return IsWhole(); })) << i;
+    EXPECT_TRUE(Eventually([&] { return IsSettled(); })) << i;
   }
   ExpectMany(std::to_string(kNodes));
 }
