@@ -115,6 +115,8 @@ class PendingDrops(AdminTest):
         with self.subTest('kvctl'):
             self.assertEqual(self.kvctl('get', 'ks', 'key').strip(), b'new')
         self.assertEqual(client.keyspace('loose').get('key', consistency='quorum'), b'new')
+        self.assertEqual(self.only_the_last_node().get('ks', 'key'), b'new')
+        self.assertEqual(len(self.only_the_last_node().keyspace_list()), 2)
 
     def test_a_higher_history_limit_of_an_eventual_keyspace_needs_every_node(self):
         self.create('loose', '--mode', 'eventual', '--keep-versions', 3)

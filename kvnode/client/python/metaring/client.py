@@ -172,7 +172,7 @@ class Client(ClientSnapshots):
 
     def multi_get(self, keyspace: str, keys: Sequence[Text], *, timeout: float | None = None,
                   consistency: Level = None) -> list[bytes | None]:
-        """One value for each key, in their order, from one snapshot."""
+        """One value for each key, in their order, from one snapshot of each slot."""
         return self.keyspace(keyspace).multi_get(keys, timeout=timeout, consistency=consistency)
 
     def scan(self, keyspace: str, prefix: Text = b'', **options: Any) -> Iterator[Item]:

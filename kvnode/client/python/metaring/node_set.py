@@ -188,6 +188,9 @@ class NodeSet:
             except AttemptFailed as failure:
                 self._note_failure(failure, route)
                 wait = self._judge(retry, failure, route)
+                if wait > 0 and failure.said and failure.elsewhere and self.router.ring() is None:
+                    # All endpoints may be cut off from the cluster. Their map names other nodes.
+                    self.refresh_map(deadline - time.monotonic(), at_once=True)
             self._closed.wait(wait)
             retry.check_age()
 
