@@ -148,8 +148,10 @@ void Member::NoteLost(const cluster::MapView& view, cluster::ConvergenceWork& wo
            "{} slots may have had their only replica on the lost data directory; if so, their data "
            "in single-replica keyspaces is lost, and they stay unavailable until {}",
            lost,
-           parts_.config.gives_up_lost_slots ? "every other node has been reachable for ten seconds"
-                                             : "you restart with kvnode --give-up-lost-slots");
+           parts_.config.gives_up_lost_slots
+               ? "every other node has been reachable for ten seconds, "
+                 "and this one is not nearly full"
+               : "you restart with kvnode --give-up-lost-slots");
 }
 
 // The slots of a class without keyspaces hold nothing, so they need no operator. While a node is
