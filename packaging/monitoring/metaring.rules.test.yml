@@ -265,7 +265,7 @@ tests:
         eval_time: 18m
         exp_alerts:
           - exp_labels: {job: metaring, instance: a, severity: ticket}
-            exp_annotations: {summary: "a has 2 clock or option mismatches with other nodes"}
+            exp_annotations: {summary: "a has 2 disagreements with other nodes; run kvctl health"}
 
   - interval: 1m
     input_series:

@@ -181,7 +181,7 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} has {{ $value }} clock or option mismatches with other nodes"
+          summary: "{{ $labels.instance }} has {{ $value }} disagreements with other nodes; run kvctl health"
 
       - alert: MetaringMountWithoutNodes
         expr: metaring_mount_nodes{state="up"} == 0
