@@ -182,6 +182,7 @@ class Files {
   InoAllocator inos_;
   UsageLedger usage_;
   PathResolver resolver_;
+  ContendedKeys contended_;
   const Clock& clock_;
   QuotaLedger quotas_{kv_, clock_, Counting::kBesideDirectories};
   std::atomic<int64_t> usage_settled_at_;  // monotonic

@@ -85,7 +85,7 @@ Status Files::CheckWritable() const {
 
 Result<Node> Files::Update(const UpdateOptions& options, bool frees, const Step& step) {
   RETURN_IF_ERROR(CheckWritable());
-  UpdateKv kv(kv_, options);
+  UpdateKv kv(kv_, options, contended_);
   const Context ctx = context().Over(kv);
   Result<Node> node = Retry<Node>("update", [&]() -> Result<std::optional<Node>> {
     Result<Node> attempt = step(ctx, kv);

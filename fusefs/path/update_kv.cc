@@ -61,14 +61,9 @@ Error IncompleteTruncation() {
   return {ErrorCode::kUnknownOutcome, "the truncation was begun and may be incomplete"};
 }
 
-// Attempts have their home at the anchor, so they bypass the queue in which writers of one record
-// take turns (kvnode/server/replicated/swap_queue.h). A probe waits in it. One now and then is
-// enough to keep a loop of updates from starving a slower writer.
-bool GivesWay(const client::Transaction& transaction, const client::RequestId& id) {
-  constexpr uint64_t kUpdatesPerProbe = 16;
-  if (MixBits(id.client, id.sequence) % kUpdatesPerProbe != 0 || transaction.compares.empty()) {
-    return false;
-  }
+// Whether the transaction changes the record whose version it compares first.
+bool IsSwap(const client::Transaction& transaction) {
+  if (transaction.compares.empty()) return false;
   const client::Compare& first = transaction.compares.front();
   return first.kind == client::Compare::Kind::kVersion &&
          std::ranges::count(transaction.then_ops, first.key, &client::Op::key) > 0;
@@ -108,6 +103,14 @@ Result<client::TransactReply> UpdateKv::Transact(const client::Transaction& tran
   const bool is_last_step = has_steps_ && WrittenSize(transaction) == options_.final_size;
   const bool needs_id = options_.request_id && (!committed_ || is_last_step);
   auto reply = needs_id ? TransactOnce(transaction) : PassingKv::Transact(transaction);
+  if (reply && IsSwap(transaction)) {
+    const Bytes& key = transaction.compares.front().key;
+    if (reply->succeeded) {
+      contended_.NoteWin(key);
+    } else if (reply->failed_compare == 0) {
+      contended_.NoteLoss(key);
+    }
+  }
   if (!reply || !reply->succeeded) return reply;
   if (committed_ && is_last_step) has_steps_ = false;
   committed_ = true;
@@ -119,11 +122,24 @@ Result<client::TransactReply> UpdateKv::Transact(const client::Transaction& tran
   return reply;
 }
 
+// Attempts have their home at the anchor, so they bypass the queue in which the writers of one
+// record take turns (kvnode/server/replicated/swap_queue.h). A probe waits there for them. A loop
+// of updates that always wins notices a slower writer only by an occasional probe.
+bool UpdateKv::AwaitsTurn(const client::Transaction& transaction) const {
+  constexpr uint64_t kUpdatesPerProbe = 16;
+  if (committed_ || !IsSwap(transaction)) return false;
+  const client::RequestId& id = *options_.request_id;
+  return contended_.Contains(transaction.compares.front().key) ||
+         MixBits(id.client, id.sequence) % kUpdatesPerProbe == 0;
+}
+
 Result<client::TransactReply> UpdateKv::TransactOnce(const client::Transaction& transaction) {
   client::Transaction probe;
   probe.compares = transaction.compares;
-  if (attempt_ == 0 && GivesWay(transaction, *options_.request_id)) {
-    static_cast<void>(PassingKv::Transact(probe));  // the attempt finds out the same
+  if (AwaitsTurn(transaction)) {
+    // An attempt that cannot win would still take locks. After an error it is sent anyway.
+    auto turn = PassingKv::Transact(probe);
+    if (turn && !turn->succeeded) return turn;
   }
   const bool is_first_step = options_.final_size && WrittenSize(transaction) > options_.final_size;
   for (;;) {

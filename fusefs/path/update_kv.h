@@ -26,6 +26,7 @@
 
 #include "fusefs/ops/file_version.h"
 #include "fusefs/ops/ops.h"
+#include "fusefs/path/contended_keys.h"
 #include "kvnode/client/passing_kv.h"
 
 namespace metaring::fusefs {
@@ -44,7 +45,8 @@ struct UpdateOptions {
 // One caller.
 class UpdateKv final : public client::PassingKv {
  public:
-  UpdateKv(client::Kv& kv, const UpdateOptions& options) : PassingKv(kv), options_(options) {}
+  UpdateKv(client::Kv& kv, const UpdateOptions& options, ContendedKeys& contended)
+      : PassingKv(kv), options_(options), contended_(contended) {}
 
   // Checks the version condition on the object that the update is about, now and at the commit.
   Status Require(const Context& ctx, const Node& node);
@@ -71,11 +73,13 @@ class UpdateKv final : public client::PassingKv {
   };
   Error ConditionFailed();
   bool MeetsCondition(const client::Transaction& transaction) const;
+  bool AwaitsTurn(const client::Transaction& transaction) const;
   Result<client::TransactReply> TransactOnce(const client::Transaction& transaction);
   Result<client::TransactReply> SendAttempt(client::Transaction transaction, bool closes);
   uint64_t VersionIfAsWritten(const Bytes& key);
 
   const UpdateOptions options_;
+  ContendedKeys& contended_;
   std::optional<Expected> expected_;
   std::vector<client::Op> written_;  // the object records of the last commit
   uint64_t attempt_ = 0;             // the first whose outcome is unknown

@@ -5,7 +5,8 @@
 // A client that has just won knows the new version, while a loser must read it first, so the same
 // client could win for ever. Once a client has lost several times in a row, the others therefore
 // wait for its next attempt. Cross-slot swaps of a key also run one at a time: only one can win,
-// and they would abort each other over the locks in their other slots.
+// and they would abort each other over the locks in their other slots. While swaps are slow, a
+// client that has to wait gets its place at once, so turns follow the order of arrival.
 //
 // The queue is in the leader's memory and only delays requests. The log decides every outcome.
 #ifndef METARING_KVNODE_SERVER_REPLICATED_SWAP_QUEUE_H_
@@ -25,8 +26,8 @@
 namespace metaring::server {
 
 // A transaction whose first compare is the version of a key that it puts or deletes. One that
-// writes nothing counts too: the file service swaps keys outside the transaction's home, and sends
-// such a probe after each loss.
+// writes nothing counts too: the file service swaps keys outside the transaction's home, and waits
+// for its turn with such a probe.
 struct Swap {
   uint64_t key_hash = 0;
   uint64_t version = 0;
@@ -69,14 +70,20 @@ class SwapQueue {
   struct Contest {
     size_t swaps = 0;                       // waiting or running
     size_t exclusive = 0;                   // running
-    std::vector<Loser> losers;              // in the order of their first loss
+    std::vector<Loser> losers;              // in the order of their first loss or wait
     std::optional<fiber::CondVar> changed;  // once a swap has waited
     int64_t swap_ns = 0;                    // moving average of the time from Enter to Leave
+    int64_t reserved_until_ns = 0;          // for the client whose probe has succeeded
 
     int64_t WaitNanosMax() const;
+    bool IsSlow() const { return WaitNanosMax() > kWaitNanosMax; }
+    bool IsOver(int64_t now_ns) const;
+    bool IsRepeatOfLoss(const Swap& swap) const;
   };
 
   int64_t DelayNanos(const Contest& contest, const Swap& swap) const;
+  Loser* FindOrAddLoser(Contest& contest, uint64_t client) REQUIRES(mutex_);  // null: too many
+  void GivePlace(Contest& contest, const Swap& swap, int64_t until_ns) REQUIRES(mutex_);
   void NoteLoss(Contest& contest, const Swap& swap) REQUIRES(mutex_);
 
   const Clock& clock_;

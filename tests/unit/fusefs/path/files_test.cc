@@ -252,8 +252,8 @@ TEST_F(FilesTest, AConditionHoldsUntilTheCommit) {
 
 TEST_F(FilesTest, ARequestThatLostARaceAndThenAnyReplyIsAppliedOnce) {
   Bytes expected;
-  // The transactions are the lost attempt, its probe and the second attempt.
-  for (int lost = 1; lost <= 3; ++lost) {
+  // The transactions are the lost attempt, its probe, a probe for the turn and the second attempt.
+  for (const int lost : {1, 2, 4}) {
     kv_.before_transaction = [this] { AppendOther("-"); };
     kv_.lost_reply = kv_.transactions + lost;
     const auto first = files_->Write("f", WriteMode::kAppend, 0, "x", Under(lost));
@@ -265,6 +265,26 @@ TEST_F(FilesTest, ARequestThatLostARaceAndThenAnyReplyIsAppliedOnce) {
     EXPECT_EQ(FileVersion(*repeat), 0U);
     EXPECT_EQ(Content("f"), expected += "-x");
   }
+}
+
+TEST_F(FilesTest, AfterALostRaceUpdatesWaitForTheirTurnUntilTheyKeepWinning) {
+  uint64_t sequence = 0;
+  const auto transactions_of_append = [&] {
+    const int before = kv_.transactions;
+    EXPECT_OK(files_->Write("f", WriteMode::kAppend, 0, "x", Under(++sequence)));
+    return kv_.transactions - before;
+  };
+  kv_.before_transaction = [this] { AppendOther("-"); };
+  transactions_of_append();
+  // No attempt follows a probe that has lost. One follows a probe without a reply.
+  kv_.before_transaction = [this] { AppendOther("-"); };
+  kv_.lost_reply = kv_.transactions + 2;
+  EXPECT_EQ(transactions_of_append(), 3);
+  EXPECT_EQ(Content("f"), "-x-x");
+  for (int i = 1; i < ContendedKeys::kWinsToForget; ++i) EXPECT_EQ(transactions_of_append(), 2);
+  int transactions = 0;
+  for (int i = 0; i < 16; ++i) transactions += transactions_of_append();
+  EXPECT_LE(transactions, 20);
 }
 
 TEST_F(FilesTest, ASlowExecutionIsNotAppliedAfterItsRepeatWasRefused) {

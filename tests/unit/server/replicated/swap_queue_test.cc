@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include <atomic>
+#include <chrono>
 #include <thread>
 
 namespace metaring::server {
@@ -68,6 +69,39 @@ TEST_F(SwapQueueTest, SlowSwapsGiveATurnSoonerAndKeepItLonger) {
   EXPECT_EQ(DelayOf(2), 0);
 }
 
+TEST_F(SwapQueueTest, WhileSwapsAreSlowAWaitingClientKeepsItsPlace) {
+  swap_ns_ = SwapQueue::kWaitNanosMax;
+  Lose(3, 1);
+  Swap running{kKey, ++version_, 1, true};
+  Swap waiting{kKey, version_, 2, true};
+  queue_.Enter(running);
+  std::jthread next([&] { queue_.Enter(waiting); });
+  const auto deadline = std::chrono::steady_clock::now() + std::chrono::minutes(1);
+  while (DelayOf(3) == 0 && std::chrono::steady_clock::now() < deadline) std::this_thread::yield();
+  queue_.Leave(running, false);
+  next.join();
+  queue_.Leave(waiting, true);
+  ASSERT_GT(DelayOf(1), 0);
+  EXPECT_EQ(DelayOf(2), 0);
+  // A copy of that request, which its client has abandoned, ends with an error.
+  queue_.Enter(waiting);
+  queue_.Leave(waiting, false);
+  EXPECT_GT(DelayOf(1), 0);
+  Try(2, ++version_, false);
+  EXPECT_EQ(DelayOf(1), 0);
+}
+
+TEST_F(SwapQueueTest, ARepeatOfASlowLossDoesNotWaitBehindOthers) {
+  swap_ns_ = SwapQueue::kWaitNanosMax;
+  Lose(1, 1);
+  Swap repeat{kKey, version_, 1};
+  Lose(2, 2);
+  ASSERT_GT(DelayOf(1), 0);
+  queue_.Enter(repeat);  // the clock stands still, so a wait would not end
+  queue_.Leave(repeat, true);
+  EXPECT_GT(DelayOf(1), 0);
+}
+
 TEST_F(SwapQueueTest, NobodyWaitsForAClientThatCannotWin) {
   for (int i = 0; i < 10; ++i) Try(1, 1, true);
   EXPECT_EQ(DelayOf(3), 0);
@@ -84,23 +118,34 @@ TEST_F(SwapQueueTest, AClientThatKeepsLosingInItsTurnGivesItUp) {
   }
 }
 
-TEST_F(SwapQueueTest, AClientThatProbesEarnsEachTurnAnew) {
-  const auto lose = [&] {
-    Swap probe{.key_hash = kKey, .version = ++version_, .client = 1, .is_probe = true};
-    queue_.Enter(probe);
-    queue_.Leave(probe, true);
+TEST_F(SwapQueueTest, AClientThatProbesEarnsEachTurnAnewAndKeepsItForItsSwap) {
+  const auto probe = [&](bool loses) {
+    Swap swap{.key_hash = kKey, .version = ++version_, .client = 1, .is_probe = true};
+    queue_.Enter(swap);
+    clock_.Advance(kPauseNanos);
+    queue_.Leave(swap, loses);
   };
   for (int round = 0; round < 2; ++round) {
     for (int i = 0; i < SwapQueue::kLossesForPriority; ++i) {
       EXPECT_EQ(DelayOf(2), 0);
-      lose();
+      probe(true);
     }
-    ASSERT_GT(DelayOf(2), 1);
-    clock_.Advance(DelayOf(2) - 1);
-    lose();
-    EXPECT_EQ(DelayOf(2), 1);
-    clock_.Advance(1);
+    ASSERT_GT(DelayOf(2), 2 * kPauseNanos);
+    probe(false);
+    EXPECT_GT(DelayOf(2), kPauseNanos);
+    clock_.Advance(2 * kPauseNanos);
   }
+}
+
+TEST_F(SwapQueueTest, AProbeThatNobodyHasLostToReservesNothing) {
+  Swap first{.key_hash = kKey, .version = 1, .client = 1, .is_probe = true};
+  Swap second = first;
+  queue_.Enter(first);
+  queue_.Enter(second);
+  clock_.Advance(kPauseNanos);
+  queue_.Leave(first, false);
+  EXPECT_EQ(DelayOf(2), 0);
+  queue_.Leave(second, false);
 }
 
 TEST_F(SwapQueueTest, CrossSlotSwapsRunOneAtATime) {
@@ -109,6 +154,7 @@ TEST_F(SwapQueueTest, CrossSlotSwapsRunOneAtATime) {
   queue_.Enter(first);
   queue_.Sweep();
   EXPECT_EQ(queue_.DelayNanos(second), SwapQueue::kWaitNanosMax);
+  EXPECT_GT(queue_.DelayNanos({.key_hash = kKey, .client = 3, .is_probe = true}), 0);
   std::atomic<bool> is_shared = false;
   std::jthread next([&] {
     queue_.Enter(second);
@@ -131,6 +177,8 @@ TEST(SwapOfTest, WritersOfOtherKeysDoNotQueue) {
   EXPECT_FALSE(SwapOf(KeyspaceId(1), transaction));
   transaction.then_ops.emplace_back().key = "directory";
   EXPECT_TRUE(SwapOf(KeyspaceId(1), transaction));
+  transaction.compares.front().version = INT64_MAX;  // a query for an outcome
+  EXPECT_FALSE(SwapOf(KeyspaceId(1), transaction));
 }
 
 }  // namespace
