@@ -94,7 +94,7 @@ struct SupportReply {
   2: optional i64 sequence
   3: optional i64 epoch           // that supports the asking node now; absent: none
   4: optional bool disk_full      // of who answers; or its quota is
-  5: optional bool disk_hangs     // now or lately
+  5: optional bool disk_hangs     // now or lately, or the node is shutting down
 }
 
 struct VoteRequest {

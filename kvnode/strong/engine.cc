@@ -327,6 +327,11 @@ Status Engine::TransferLeadership(GroupId id, NodeId target) {
   return begun;
 }
 
+void Engine::AnnounceShutdown() {
+  parts_->shared.shuts_down = true;
+  parts_->shared.Schedule();
+}
+
 Status Engine::SetVoters(GroupId id, std::vector<NodeId> voters) {
   Group* const group = parts_->shared.Find(id);
   if (group == nullptr) return NoReplica();

@@ -128,6 +128,8 @@ class Engine {
   void AwaitLeader(GroupId id, int64_t wait_ns, LeaderCallback done);
   // Begins to hand over. What comes of it: GroupStatus. Errors as raft::Core::TransferLeadership.
   Status TransferLeadership(GroupId id, NodeId target);
+  // The node is shutting down. From now on it asks other leaders not to transfer groups to it.
+  void AnnounceShutdown();
   // Of a leader: goes, step by step, to where these are the voters and there is nobody else.
   // Ends with this leadership; whoever wants it asks the next leader again. kUnavailable,
   // kInvalidArgument.

@@ -175,6 +175,7 @@ void Member::HandOver(TimePoint deadline) {
     size_t led = 0;
     fiber::Baton ended;
     const bool posted = loop().Post([&](strong::Engine& engine) {
+      engine.AnnounceShutdown();
       led = HandOverIn(engine, self);
       ended.Post();
     });

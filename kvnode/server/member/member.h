@@ -70,7 +70,7 @@ class Member : private cluster::PeerEvents {
   Member(const Member&) = delete;
   Member& operator=(const Member&) = delete;
 
-  // Gives away what it leads, as far as others can lead it, so that nobody misses this node.
+  // At shutdown: transfers every leadership that another node can take, and asks for none back.
   void HandOver(TimePoint deadline);
   // Nobody uses it any more but for requests that wait, which are answered.
   void Stop();

@@ -66,7 +66,7 @@ inline constexpr uint64_t kSleepLeasesMax = 1'000;
 enum class DiskState : uint8_t {
   kWell = 0,
   kFull = 1,   // or the quota is
-  kHangs = 2,  // now or lately
+  kHangs = 2,  // now or lately; also reported during a shutdown
 };
 
 // The heartbeat's numbers, and the epoch that now supports its sender; zero: none.

@@ -106,6 +106,7 @@ struct Shared {
   std::map<NodeId, DiskState> disks;  // of this node, and as its supporters said last
   bool heartbeats_stale = true;       // who is led with whom has changed
   bool failed = false;
+  bool shuts_down = false;
   bool checks_allowed = false;
   bool uses_value_files = false;
   bool rolled_back = false;  // this process has learned that its data directory is an old copy

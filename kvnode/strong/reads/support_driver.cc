@@ -6,6 +6,16 @@
 #include <utility>
 
 namespace metaring::strong {
+namespace {
+
+// A node that is shutting down reports a hung disk. Leaders of every release then go on sending it
+// entries, but transfer no leadership to it.
+DiskState ReportedDisk(const Shared& shared) {
+  const DiskState disk = shared.DiskOf(shared.host.self);
+  return shared.shuts_down && disk == DiskState::kWell ? DiskState::kHangs : disk;
+}
+
+}  // namespace
 
 SupportDriver::~SupportDriver() {
   if (timer_) shared_.world.timers.Cancel(*timer_);
@@ -79,7 +89,7 @@ void SupportDriver::Receive(NodeId from, const Heartbeat& heartbeat) {
   shared_.table.PublishSleepingLeaders(!sleeping_leaders_.empty());
   shared_.outbox.To(from).heartbeat_reply =
       HeartbeatReply{heartbeat.incarnation, heartbeat.sequence,
-                     epoch.value_or(raft::SupportEpoch()), shared_.DiskOf(shared_.host.self)};
+                     epoch.value_or(raft::SupportEpoch()), ReportedDisk(shared_)};
   shared_.Schedule();
   Advance();
   Arm();
@@ -118,7 +128,7 @@ void SupportDriver::Receive(NodeId from, const HeartbeatReply& reply) {
 // A leader admits writes until it hears that its followers are full, so this cannot wait for its
 // next heartbeat.
 void SupportDriver::ReportDisk() {
-  const DiskState disk = shared_.DiskOf(shared_.host.self);
+  const DiskState disk = ReportedDisk(shared_);
   if (std::exchange(told_disk_, disk) == disk) return;
   for (const auto& [id, group] : shared_.groups) {
     const NodeId leader = group.core.leader();
