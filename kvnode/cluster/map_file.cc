@@ -13,14 +13,31 @@ namespace {
 const std::string kNewName = std::string(kMapFileName) + ".new";
 
 Status WriteNew(Disk& disk, const Bytes& record) {
-  // What a crash has left.
+  // This frees the reserved space, or what a crash has left.
   if (Status removed = disk.Remove(kNewName);
       !removed && removed.error().code != ErrorCode::kNotFound) {
     return removed;
   }
   ASSIGN_OR_RETURN(const std::unique_ptr<File> file, disk.Create(kNewName));
-  RETURN_IF_ERROR(file->WriteAt(0, record));
+  Status written = file->WriteAt(0, record);
+  // ext4 reuses freed blocks only after its journal has committed.
+  if (!written && written.error().code == ErrorCode::kNoSpace && disk.SyncDirectory()) {
+    written = file->WriteAt(0, record);
+  }
+  RETURN_IF_ERROR(written);
   return file->Sync();
+}
+
+// On a full disk it takes back as much as the last save has left.
+void Reserve(Disk& disk, uint64_t map_bytes) {
+  constexpr uint64_t kGrowthBytes = 64 << 10;
+  auto file = disk.Open(kNewName);
+  if (!file) file = disk.Create(kNewName);
+  if (!file) return;
+  for (uint64_t bytes = 2 * map_bytes + kGrowthBytes; bytes > map_bytes; bytes -= bytes / 4 + 1) {
+    const Status allocated = (*file)->AllocateUnwritten(bytes);
+    if (allocated || allocated.error().code != ErrorCode::kNoSpace) return;
+  }
 }
 
 }  // namespace
@@ -43,9 +60,16 @@ Result<std::optional<ClusterState>> LoadMap(Disk& disk) {
 }
 
 Status SaveMap(Disk& disk, const ClusterState& state) {
-  RETURN_IF_ERROR(WriteNew(disk, EncodeMap(state)));
+  const Bytes record = EncodeMap(state);
+  RETURN_IF_ERROR(WriteNew(disk, record));
   RETURN_IF_ERROR(disk.Rename(kNewName, kMapFileName));
-  return disk.SyncDirectory();
+  RETURN_IF_ERROR(disk.SyncDirectory());
+  Reserve(disk, record.size());
+  return {};
+}
+
+void ReserveMapSpace(Disk& disk, const ClusterState& state) {
+  Reserve(disk, EncodeMap(state).size());
 }
 
 }  // namespace metaring::cluster

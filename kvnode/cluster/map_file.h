@@ -3,6 +3,9 @@
 // MapFile: the last cluster map that a node went by, with the grants, in its data directory, so
 // that it can start while nobody else answers. The file is replaced as a whole: after a crash there
 // is the map before or the new one. A map is saved first and published then (current_map.h).
+//
+// A map with other nodes takes effect only once it is saved, and it holds up all later changes,
+// including the drops that would free space. So the file MAP.new reserves space between saves.
 #ifndef METARING_KVNODE_CLUSTER_MAP_FILE_H_
 #define METARING_KVNODE_CLUSTER_MAP_FILE_H_
 
@@ -22,6 +25,8 @@ inline constexpr char kMapFileName[] = "MAP";
 Result<std::optional<ClusterState>> LoadMap(Disk& disk);
 // Durable on return. On an error the map before is there, or the new one.
 Status SaveMap(Disk& disk, const ClusterState& state);
+// Reserves space for the map that follows `state`, if there is any. SaveMap does that too.
+void ReserveMapSpace(Disk& disk, const ClusterState& state);
 
 }  // namespace metaring::cluster
 

@@ -47,6 +47,11 @@ class SmallDisks(Filling, ClusterTest):
                 pass
         return stored
 
+    def take_last_blocks(self, disk, name):
+        """Large writes leave a few blocks, and the node frees an unfinished spare segment."""
+        run('sync', '-f', disk)
+        run('dd', 'if=/dev/zero', f'of={disk}/{name}', 'bs=1k', 'oflag=sync', status=None)
+
     def assert_old_is_there(self):
         for number in range(KEYS):
             self.assertEqual(self.keyspace.get(f'old-{number}'), VALUE)
@@ -127,11 +132,10 @@ class FullDisks(SmallDisks):
         attempts = itertools.count()
 
         def cannot_save():
-            # Large writes leave a few blocks, and the node frees an unfinished spare segment.
             name = f'rest-{next(attempts)}'
-            run('sync', '-f', self.disks[2])
-            run('dd', 'if=/dev/zero', f'of={self.disks[2]}/{name}', 'bs=1k', 'oflag=sync',
-                status=None)
+            # As if another writer had taken the space that is reserved for the map.
+            (self.disks[2] / 'data/MAP.new').unlink(missing_ok=True)
+            self.take_last_blocks(self.disks[2], name)
             self.client.grant_set(name, 'ks', metaring.Access.READ)
             return 'cannot save the cluster map' in full.said()
         wait_until(cannot_save, 'the node cannot save the cluster map')
@@ -148,6 +152,34 @@ class FullDisks(SmallDisks):
             self.assertIsNone(self.client.get('new', f'key-{number}'))
         ballast.unlink()
         wait_until(lambda: saved.read_bytes() != before, 'the map is saved')
+
+    def fill_completely(self, name):
+        for disk in self.disks:
+            self.take_last_blocks(disk, name)
+
+    def set_weight(self, weight, deadline_ms, status=0):
+        pki, config = self.cluster.nodes[0].pki, self.directory / 'kvctl.toml'
+        config.write_text(f'deadline_ms = {deadline_ms}\n')
+        return run(KVCTL, '--config', config, 'cluster', 'set-node', 1, '--weight', weight, '--yes',
+                   '-e', self.cluster.endpoints, '--ca', pki / 'ca.crt',
+                   '--cert', pki / 'root.crt', '--key', pki / 'root.key', status=status)
+
+    def test_a_change_of_the_nodes_does_not_hold_up_a_drop(self):
+        for disk in self.disks:
+            self.fill_with_ballast(disk)
+        for weight in (90, 80, 70):
+            self.fill_completely(f'rest-{weight}')
+            self.set_weight(weight, deadline_ms=60_000)
+        self.fill_completely('rest')
+        self.client.keyspace_drop('ks')
+        self.assertEqual(self.client.keyspace_list(), [])
+
+    def test_a_change_of_the_nodes_that_times_out_says_that_it_can_take_effect(self):
+        for disk in self.disks:
+            (disk / 'data/MAP.new').unlink(missing_ok=True)
+            (disk / 'data/MAP.new').mkdir()  # so that no map can be saved
+        self.assertRegex(self.set_weight(50, deadline_ms=5_000, status=1),
+                         'may have been applied|the change is committed')
 
     def test_all_disks_are_full(self):
         ballasts = [self.fill_with_ballast(disk) for disk in self.disks]

@@ -32,6 +32,9 @@ Result<T> Ask(RemoteCluster& cluster, const MethodOf& method, typename MethodOf:
   });
 }
 
+// A change that is safe to repeat. If an attempt goes unanswered, a failure is kUnknownOutcome.
+constexpr Repeatable kIdempotent = Repeatable::kUnderOneId;
+
 // The reply of what only says that it was done.
 struct Done {};
 constexpr auto kNothing = [](const auto&) -> Result<Done> { return Done{}; };
@@ -218,8 +221,8 @@ Status RemoteAdmin::AlterKeyspace(const std::string& name, std::optional<uint32_
   if (history.keep_versions)
     request.__set_keep_versions(static_cast<int32_t>(*history.keep_versions));
   if (history.keep_for_ms) request.__set_keep_for_ms(*history.keep_for_ms);
-  return Ended(Ask<Done>(cluster_, kKeyspaceAlter, std::move(request), Repeatable::kAlways,
-                         deadline, kNothing));
+  return Ended(
+      Ask<Done>(cluster_, kKeyspaceAlter, std::move(request), kIdempotent, deadline, kNothing));
 }
 
 // --- checkpoints ---------------------------------------------------------------------------------
@@ -307,7 +310,7 @@ Result<uint32_t> RemoteAdmin::UpgradeCluster(uint32_t version, const std::vector
   request.__set_cluster_version(static_cast<int32_t>(version));
   for (const NodeId node : without) request.without.push_back(static_cast<int64_t>(node.value()));
   request.__isset.without = !without.empty();
-  return Ask<uint32_t>(cluster_, kClusterUpgrade, std::move(request), Repeatable::kAlways, deadline,
+  return Ask<uint32_t>(cluster_, kClusterUpgrade, std::move(request), kIdempotent, deadline,
                        [](const wire::ClusterUpgradeReply& reply) -> Result<uint32_t> {
                          return placement::ClusterVersionOf(reply.cluster_version);
                        });
@@ -317,7 +320,7 @@ Result<ClusterNode> RemoteAdmin::AddNode(const std::string& peer_address, TimePo
   wire::NodeAddRequest request;
   request.__set_peer_address(peer_address);
   return Ask<ClusterNode>(
-      cluster_, kNodeAdd, std::move(request), Repeatable::kAlways, deadline,
+      cluster_, kNodeAdd, std::move(request), kIdempotent, deadline,
       [](wire::NodeAddReply&& reply) { return FromWire(std::move(reply.node)); });
 }
 
@@ -327,7 +330,7 @@ Result<std::vector<ClusterNode>> RemoteAdmin::AddNodes(std::span<const std::stri
   request.__set_peer_address(peer_addresses.front());
   request.__set_more_peer_addresses({peer_addresses.begin() + 1, peer_addresses.end()});
   return Ask<std::vector<ClusterNode>>(
-      cluster_, kNodeAdd, std::move(request), Repeatable::kAlways, deadline,
+      cluster_, kNodeAdd, std::move(request), kIdempotent, deadline,
       [](wire::NodeAddReply&& reply) {
         reply.more_nodes.insert(reply.more_nodes.begin(), reply.node);
         return ListFromWire<ClusterNode>(std::move(reply.more_nodes));
@@ -343,8 +346,8 @@ Status RemoteAdmin::RemoveNodes(std::span<const NodeId> nodes, placement::Force 
     request.__isset.more_nodes = true;
   }
   request.__set_force(force == placement::Force::kYes);
-  return Ended(Ask<Done>(cluster_, kNodeRemove, std::move(request), Repeatable::kAlways, deadline,
-                         kNothing));
+  return Ended(
+      Ask<Done>(cluster_, kNodeRemove, std::move(request), kIdempotent, deadline, kNothing));
 }
 
 Result<ClusterNode> RemoteAdmin::ReplaceNode(NodeId node, const std::string& peer_address,
@@ -353,7 +356,7 @@ Result<ClusterNode> RemoteAdmin::ReplaceNode(NodeId node, const std::string& pee
   request.__set_peer_address(peer_address);
   request.__set_replaces(static_cast<int64_t>(node.value()));
   return Ask<ClusterNode>(
-      cluster_, kNodeAdd, std::move(request), Repeatable::kAlways, deadline,
+      cluster_, kNodeAdd, std::move(request), kIdempotent, deadline,
       [](wire::NodeAddReply&& reply) { return FromWire(std::move(reply.node)); });
 }
 
@@ -365,8 +368,8 @@ Status RemoteAdmin::CancelRemoval(NodeId node, TimePoint deadline) {
   wire::NodeRemoveRequest request;
   request.__set_node(static_cast<int64_t>(node.value()));
   request.__set_cancel(true);
-  return Ended(Ask<Done>(cluster_, kNodeRemove, std::move(request), Repeatable::kAlways, deadline,
-                         kNothing));
+  return Ended(
+      Ask<Done>(cluster_, kNodeRemove, std::move(request), kIdempotent, deadline, kNothing));
 }
 
 Status RemoteAdmin::UpdateNode(const placement::NodeUpdate& update, TimePoint deadline) {
@@ -375,8 +378,8 @@ Status RemoteAdmin::UpdateNode(const placement::NodeUpdate& update, TimePoint de
   if (update.weight) request.__set_weight(static_cast<int32_t>(*update.weight));
   if (update.rack) request.__set_rack(*update.rack);
   request.__set_force(update.force == placement::Force::kYes);
-  return Ended(Ask<Done>(cluster_, kNodeUpdate, std::move(request), Repeatable::kAlways, deadline,
-                         kNothing));
+  return Ended(
+      Ask<Done>(cluster_, kNodeUpdate, std::move(request), kIdempotent, deadline, kNothing));
 }
 
 Result<placement::ClusterPolicy> RemoteAdmin::Configure(const placement::PolicyUpdate& update,
@@ -386,7 +389,7 @@ Result<placement::ClusterPolicy> RemoteAdmin::Configure(const placement::PolicyU
   if (update.maintenance_ms) request.__set_maintenance_ms(*update.maintenance_ms);
   if (const auto rate = update.move_bytes_per_second) request.__set_move_bytes_per_second(*rate);
   return Ask<placement::ClusterPolicy>(
-      cluster_, kClusterConfigure, std::move(request), Repeatable::kAlways, deadline,
+      cluster_, kClusterConfigure, std::move(request), kIdempotent, deadline,
       [](const wire::ClusterConfigureReply& reply) { return FromWire(reply.policy); });
 }
 

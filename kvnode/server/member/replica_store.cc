@@ -102,6 +102,7 @@ Status ReplicaStore::OpenParts(const NodeIdentity& identity,
   state_ = *std::move(state);
   RETURN_IF_ERROR(CheckDirectory(state_.map, identity_, path));
   if (disk_->Open(kOldCopyFile)) return Fail(ErrorCode::kFormatMismatch, OldCopyMessage(path));
+  cluster::ReserveMapSpace(*disk_, state_);
   ASSIGN_OR_RETURN(log_disk_, OpenPosixDisk(path + "/log", Renames::kReserved));
   ASSIGN_OR_RETURN(spool_, OpenPosixDisk(path + "/spool"));
   store::StoreOptions store_options = StoreOptionsOf(config_);

@@ -109,6 +109,18 @@ TEST(MapFile, ThereIsNoneAtFirst) {
   EXPECT_FALSE(*map);
 }
 
+TEST(MapFile, IsSavedOnAFullDisk) {
+  sim::SimDisk disk;
+  ASSERT_TRUE(SaveMap(disk, WithEpoch(3)));
+  for (int64_t epoch = 4; epoch < 10; ++epoch) {
+    disk.SetCapacity(disk.used_bytes());
+    ClusterState state = WithEpoch(epoch);
+    state.grants.push_back({std::string(static_cast<size_t>(epoch), 'b'), "files", Access::kRead});
+    ASSERT_TRUE(SaveMap(disk, state)) << epoch;
+    EXPECT_EQ((*LoadMap(disk))->map.epoch, epoch);
+  }
+}
+
 // Power is cut at each call in turn: what is found is the map before or the new one, and the new
 // one once SaveMap has said so.
 TEST(MapFile, ACrashLeavesOneMapOrTheOther) {
