@@ -24,6 +24,9 @@ namespace {
 Result<MountPlan> PlanOf(const MountRecord& record) {
   ASSIGN_OR_RETURN(MountPlan plan, ParsePlan(record.source, record.options, Unknown::kSkipped));
   plan.mountpoint = record.mountpoint;
+  for (const std::string& address : record.nodes) {
+    if (auto node = client::ParseEndpoint(address)) plan.source.known_nodes.push_back(*node);
+  }
   plan.options.may_create = false;
   plan.options.bytes_max = plan.options.inodes_max = std::nullopt;
   plan.options.delegation = record.has_leases;

@@ -74,6 +74,18 @@ std::string SourceWithSubdirectory(const MountPlan& plan) {
   return fmt::format("{} (subdirectory {})", source, below);
 }
 
+// The addresses of the nodes that are likeliest to stay in the cluster.
+std::vector<std::string> NewestNodesOf(const placement::ClusterMap& map) {
+  constexpr size_t kNodesMax = 8;
+  std::vector<std::string> addresses;
+  for (auto node = map.nodes.rbegin(); node != map.nodes.rend(); ++node) {
+    if (node->state == placement::NodeState::kRemoved || node->out) continue;
+    addresses.push_back(node->address);
+    if (addresses.size() == kNodesMax) break;
+  }
+  return addresses;
+}
+
 }  // namespace
 
 Service::Service(MountPlan plan, Backend backend, Connection& connection, const Clock& clock)
@@ -206,6 +218,18 @@ void Service::NoteEnd(bool is_by_signal) {
   });
 }
 
+// Keeps MountRecord::nodes current, here and in the supervisor.
+void Service::NoteNodes() {
+  const auto& cluster = backend_.opened.cluster;
+  if (!cluster || !cluster->router().epoch()) return;
+  std::vector<std::string> nodes = NewestNodesOf(cluster->router().routes()->map);
+  if (nodes == connection_.record.nodes) return;
+  connection_.record.nodes = std::move(nodes);
+  if (const Channel& supervisor = connection_.lifeline) {
+    static_cast<void>(supervisor.Send(MessageKind::kRecord, EncodeMountRecord(connection_.record)));
+  }
+}
+
 void Service::UpgradeIfAsked(AdminServer& admin, RequestLoop& loop) {
   std::optional<UpgradeRequest> request = admin.TakeUpgrade();
   if (!request) return;
@@ -241,6 +265,7 @@ Status Service::ServeRequests(ControlServer& control, AdminServer& admin, Tracer
   };
   events.idle = [&](RequestLoop& loop) {
     if (guard_) guard_->ForgetStoredChanges();
+    NoteNodes();
     UpgradeIfAsked(admin, loop);
   };
   return session_->Serve(std::move(options), events, connection_.record.init, unanswered_);

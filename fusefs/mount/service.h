@@ -53,6 +53,7 @@ class Service {
   std::string DescribeStatus() const;
   Status ServeRequests(ControlServer& control, AdminServer& admin, Tracer& tracer);
   void NoteEnd(bool is_by_signal);
+  void NoteNodes();
   void UpgradeIfAsked(AdminServer& admin, RequestLoop& loop);
   Status StoreAndLeave(ControlServer& control);
 

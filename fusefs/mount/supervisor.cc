@@ -57,10 +57,15 @@ class Supervisor {
       Result<Message> message = connection_.lifeline.Receive();
       if (!message && message.error().code == ErrorCode::kNotFound) return;
       if (message && message->kind == MessageKind::kEnded) has_ended_ = true;
+      if (message && message->kind == MessageKind::kRecord) NoteNodes(message->payload);
       if (!message || message->kind != MessageKind::kUpgraded) continue;
       message->descriptors.emplace_back();
       NoteUpgrade(static_cast<pid_t>(message->number), message->descriptors.front());
     }
+  }
+
+  void NoteNodes(ByteView payload) {
+    if (auto record = DecodeMountRecord(payload)) connection_.record.nodes = record->nodes;
   }
 
   void NoteUpgrade(pid_t daemon, const Descriptor& program) {

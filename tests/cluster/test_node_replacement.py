@@ -5,6 +5,7 @@ import random
 import shutil
 
 from cluster_harness import RING_SIZE
+from handover_harness import crash, upgrade
 from harness import READY_SECONDS, Worker, main, run
 from lifecycle_harness import LifecycleTest
 from mount_harness import ClusterMount
@@ -32,7 +33,8 @@ class Replacement(LifecycleTest):
     def test_all_three_nodes_are_replaced_under_tar(self):
         self.start_cluster(3)
         expected = self.make_archive()
-        mount = ClusterMount(self.node(1), self.directory / 'mnt', endpoints=self.cluster.endpoints)
+        mount = ClusterMount(self.node(1), self.directory / 'mnt', endpoints=self.cluster.endpoints,
+                             options='restart')
         self.addCleanup(mount.destroy)
         mount.start()
 
@@ -53,6 +55,11 @@ class Replacement(LifecycleTest):
         tar.join()
         self.await_replicas(3 * (RING_SIZE + 1))
         self.assertEqual(self.states(), {4: 'up', 5: 'up', 6: 'up'})
+
+        # The source of the mount names only removed nodes.
+        for replace_daemon in (crash, upgrade, crash):
+            replace_daemon(mount)
+            assert_same('0')
 
         mount.end()
         mount.endpoints = ','.join(node.address for node in self.running())

@@ -30,6 +30,7 @@ enum class MessageKind : uint8_t {
   kUpgraded = 9,  // the new daemon's process id, its version, and its open program
   kFailed = 10,   // the payload is the reason
   kEnded = 11,    // the daemon ends the mount on purpose
+  kRecord = 12,   // to the supervisor: a MountRecord with other nodes
 };
 
 struct Message {

@@ -24,7 +24,7 @@ namespace metaring::fusefs::mount {
 // It also covers the messages (channel.h) and the layout of the CrashJournal.
 inline constexpr uint32_t kHandoverFormat = 1;
 
-// What stays the same for the life of a mount, but for `crashes`.
+// What stays the same for the life of a mount, but for `crashes` and `nodes`.
 struct MountRecord {
   uint32_t first_format = kHandoverFormat;  // of the daemon that answered INIT
   std::string program;                      // the path of the installed fusefs
@@ -37,6 +37,8 @@ struct MountRecord {
   uint64_t device = 0;
   Bytes init;  // the kernel's request
   uint64_t crashes = 0;
+  // The addresses of some current nodes. Those in `source` may all have been replaced.
+  std::vector<std::string> nodes{};
 };
 
 // What a daemon leaves to its successor.

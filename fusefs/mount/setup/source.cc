@@ -10,6 +10,7 @@
 #include <chrono>
 #include <cmath>
 #include <filesystem>
+#include <iterator>
 #include <thread>
 
 #include "fusefs/mount/setup/mountpoint.h"
@@ -105,6 +106,7 @@ Result<client::RemoteOptions> ClusterOptions(const Source& source, const MountOp
             "SOURCE '/{}' names no node: use HOST:PORT/{}, or -o config=FILE with endpoints",
             source.volume, source.volume));
   }
+  std::ranges::copy(source.known_nodes, std::back_inserter(config.endpoints.named));
   if (!options.ca_file.empty()) config.ca_file = options.ca_file;
   if (!options.certificate_file.empty()) config.certificate_file = options.certificate_file;
   if (!options.key_file.empty()) config.key_file = options.key_file;

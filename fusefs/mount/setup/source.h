@@ -23,6 +23,8 @@ struct Source {
   client::NodeList endpoints;  // of a cluster; empty: those of the config file
   std::string volume;          // of a cluster
   std::string subdirectory;    // of that volume; empty: its root
+  // Nodes that an earlier daemon of the mount knew. They are tried besides `endpoints`.
+  std::vector<client::Endpoint> known_nodes{};
 
   bool embedded() const { return !directory.empty(); }
   std::string ToString() const;
