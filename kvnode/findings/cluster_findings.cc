@@ -166,10 +166,11 @@ void AddSpaceWarnings(const NodeFacts& facts, std::vector<Finding>& to) {
   }
   const auto disk = facts.counters.find("metaring_disk_free_bytes");
   if (disk != facts.counters.end() && disk->second < kDiskFreeMin) {
-    to.push_back(
-        {Severity::kWarning, "space",
-         fmt::format("its disk has only {} free", ShownBytes(static_cast<uint64_t>(disk->second))),
-         advice, "df -h /var/lib/metaring"});
+    to.push_back({Severity::kWarning, "space",
+                  disk->second == 0 ? "its disk has no free space"
+                                    : fmt::format("its disk has only {} free",
+                                                  ShownBytes(static_cast<uint64_t>(disk->second))),
+                  advice, "df -h /var/lib/metaring"});
   }
 }
 

@@ -93,6 +93,17 @@ class Making(PeersTest):
         self.assertIn('node 3', self.init(first, second, third))
         self.assertEqual(self.names_of(third), ['node-1', 'node-2', 'node-3'])
 
+    def test_the_endpoints_may_begin_with_nodes_that_are_not_added_yet(self):
+        first, second, third = self.nodes
+        endpoints = ('-e', ','.join(node.address for node in (third, second, first)))
+        self.kvctl('status', *endpoints, status=1)
+        self.assertIn('node-3 is not in a cluster yet', self.said)
+        self.init(first)
+        self.await_status(*endpoints)
+        self.kvctl('cluster', 'add', second.node_address, *endpoints)
+        self.assertEqual([each['name'] for each in self.kvctl_json('ring', *endpoints)['nodes']],
+                         ['node-1', 'node-2'])
+
     def test_nodes_are_added_one_by_one(self):
         first, second, third = self.nodes
         self.on(first, 'cluster', 'add', second.node_address, status=1)

@@ -139,10 +139,19 @@ Status TakeIn(const client::RemoteOptions& options, const client::ClusterMap& ma
 }
 
 Status RefuseWaiting(client::RemoteCluster& cluster) {
-  const auto hello = cluster.nodes().hello();
+  client::NodeSet& nodes = cluster.nodes();
+  const auto hello = nodes.hello();
   if (!hello || !hello->cluster_id.empty()) return {};
+  // The endpoints may list a new node before the members of its future cluster.
+  for (size_t asked = 1; asked < nodes.size(); ++asked) {
+    nodes.Avoid(nodes.PickChannel().node);
+    const auto other = cluster.Connect(kFindMax);
+    if (!other) break;
+    if (!other->cluster_id.empty()) return {};
+  }
   return Fail(ErrorCode::kUnavailable,
-              fmt::format("{} is not in a cluster yet; create one with `kvctl cluster init`",
+              fmt::format("{} is not in a cluster yet; create one with `kvctl cluster init`, or "
+                          "name a member of your cluster with -e",
                           Escaped(hello->node_name)));
 }
 

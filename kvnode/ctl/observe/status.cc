@@ -52,8 +52,9 @@ Result<int> ShowStatus(client::RemoteCluster& cluster, const StoreOptions& optio
   }
   const auto problems = report.Problems();
   if (problems.empty()) return kExitOk;
+  const size_t others = problems.size() - 1;
   const std::string more =
-      problems.size() == 1 ? "" : fmt::format("; and {} more problems", problems.size() - 1);
+      others == 0 ? "" : fmt::format("; and {} more problem{}", others, others == 1 ? "" : "s");
   return Fail(ErrorCode::kUnavailable, "the cluster is not healthy: " + problems[0] + more);
 }
 
