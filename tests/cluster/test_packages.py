@@ -248,6 +248,10 @@ class Packages(ClusterTest):
 
     # --- one package, from the first day to the last ---------------------------------------------
 
+    def test_a_machine_without_a_node_has_a_place_for_its_certificates(self):
+        machine, = self.machines('node-a')
+        machine.run('dpkg -i /mnt/metaring-fuse_*.deb\ntouch /etc/metaring/mount.toml')
+
     def test_a_nodes_package_is_installed_upgraded_removed_and_purged(self):
         machine, = self.machines('node-a')
         older(next(self.shared.glob('metaring-node_*.deb')), self.shared)
