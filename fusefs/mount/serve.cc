@@ -24,6 +24,7 @@ namespace {
 Result<MountPlan> PlanOf(const MountRecord& record) {
   ASSIGN_OR_RETURN(MountPlan plan, ParsePlan(record.source, record.options, Unknown::kSkipped));
   plan.mountpoint = record.mountpoint;
+  plan.source.cluster_id = record.cluster_id;
   for (const std::string& address : record.nodes) {
     if (auto node = client::ParseEndpoint(address)) plan.source.known_nodes.push_back(*node);
   }

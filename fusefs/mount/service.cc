@@ -149,6 +149,9 @@ Status Service::OpenNew() {
   record.options = plan_.option_texts;
   record.volume_identity = backend_.identity;
   record.has_leases = backend_.leases != nullptr;
+  if (const auto& cluster = backend_.opened.cluster) {
+    record.cluster_id = cluster->nodes().hello().value_or(client::NodeHello()).cluster_id;
+  }
   if (plan_.options.restart) {
     ASSIGN_OR_RETURN(connection_.journal, CrashJournal::CreateFile());
   }

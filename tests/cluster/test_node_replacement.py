@@ -56,10 +56,15 @@ class Replacement(LifecycleTest):
         self.await_replicas(3 * (RING_SIZE + 1))
         self.assertEqual(self.states(), {4: 'up', 5: 'up', 6: 'up'})
 
-        # The source of the mount names only removed nodes.
+        # The source of the mount names only removed nodes, and one is now another cluster.
+        first = self.node(1)
+        shutil.rmtree(first.directory / 'data')
+        first.start()
+        self.kvctl('cluster', 'init', at=[first])
         for replace_daemon in (crash, upgrade, crash):
             replace_daemon(mount)
             assert_same('0')
+        first.stop()
 
         mount.end()
         mount.endpoints = ','.join(node.address for node in self.running())

@@ -91,7 +91,7 @@ auto FieldsOf(MaybeConst<Handover> auto& v) {
 }
 auto FieldsOf(MaybeConst<MountRecord> auto& v) {
   return std::tie(v.first_format, v.program, v.source, v.mountpoint, v.options, v.volume_identity,
-                  v.root, v.has_leases, v.device, v.init, v.crashes, v.nodes);
+                  v.root, v.has_leases, v.device, v.init, v.crashes, v.cluster_id, v.nodes);
 }
 
 template <typename T>

@@ -37,6 +37,7 @@ struct MountRecord {
   uint64_t device = 0;
   Bytes init;  // the kernel's request
   uint64_t crashes = 0;
+  std::string cluster_id{};  // another cluster may have taken over an address in `source`
   // The addresses of some current nodes. Those in `source` may all have been replaced.
   std::vector<std::string> nodes{};
 };

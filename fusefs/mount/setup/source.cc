@@ -10,7 +10,6 @@
 #include <chrono>
 #include <cmath>
 #include <filesystem>
-#include <iterator>
 #include <thread>
 
 #include "fusefs/mount/setup/mountpoint.h"
@@ -92,6 +91,17 @@ Result<std::unique_ptr<client::Kv>> OpenKeyspace(client::RemoteCluster& cluster,
   return client::OpenRemoteKv(cluster, volume);
 }
 
+// They alternate with the list's nodes, because either kind may be silent: the listed ones after
+// their replacement, and the known ones behind NAT. A list in a file is expected to be current.
+void AddKnownNodes(client::NodeList& list, const std::vector<client::Endpoint>& known) {
+  if (!list.files.empty()) return;
+  const std::vector<client::Endpoint> listed = std::exchange(list.named, {});
+  for (size_t i = 0; i < std::max(listed.size(), known.size()); ++i) {
+    if (i < listed.size()) list.named.push_back(listed[i]);
+    if (i < known.size()) list.named.push_back(known[i]);
+  }
+}
+
 // What of -o and of the config file says how a cluster is reached; SOURCE says where.
 Result<client::RemoteOptions> ClusterOptions(const Source& source, const MountOptions& options) {
   client::ClientConfig config;
@@ -106,7 +116,8 @@ Result<client::RemoteOptions> ClusterOptions(const Source& source, const MountOp
             "SOURCE '/{}' names no node: use HOST:PORT/{}, or -o config=FILE with endpoints",
             source.volume, source.volume));
   }
-  std::ranges::copy(source.known_nodes, std::back_inserter(config.endpoints.named));
+  if (!source.cluster_id.empty()) config.cluster_id = source.cluster_id;
+  AddKnownNodes(config.endpoints, source.known_nodes);
   if (!options.ca_file.empty()) config.ca_file = options.ca_file;
   if (!options.certificate_file.empty()) config.certificate_file = options.certificate_file;
   if (!options.key_file.empty()) config.key_file = options.key_file;

@@ -23,7 +23,8 @@ struct Source {
   client::NodeList endpoints;  // of a cluster; empty: those of the config file
   std::string volume;          // of a cluster
   std::string subdirectory;    // of that volume; empty: its root
-  // Nodes that an earlier daemon of the mount knew. They are tried besides `endpoints`.
+  // What an earlier daemon of the mount knew. These nodes are tried besides `endpoints`.
+  std::string cluster_id{};
   std::vector<client::Endpoint> known_nodes{};
 
   bool embedded() const { return !directory.empty(); }

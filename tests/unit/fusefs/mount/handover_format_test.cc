@@ -67,9 +67,10 @@ Handover SampleHandover() {
 TEST(HandoverFormat, ReadsVersion1) {
   EXPECT_EQ(EncodeHandover(DecodeHandover(kHandover1).value()), EncodeHandover(SampleHandover()));
   const Bytes record = BytesOfNumbers(
-      {1, 1, 1, 'p', 1, 's', 1, 'm', 1, 1, 'o', 1, 'v', 9, 1, 47, 1, 'i', 2, 1, 1, 'n'});
-  EXPECT_EQ(EncodeMountRecord(DecodeMountRecord(record).value()),
-            EncodeMountRecord({1, "p", "s", "m", {"o"}, "v", Ino{9}, true, 47, "i", 2, {"n"}}));
+      {1, 1, 1, 'p', 1, 's', 1, 'm', 1, 1, 'o', 1, 'v', 9, 1, 47, 1, 'i', 2, 1, 'c', 1, 1, 'n'});
+  EXPECT_EQ(
+      EncodeMountRecord(DecodeMountRecord(record).value()),
+      EncodeMountRecord({1, "p", "s", "m", {"o"}, "v", Ino{9}, true, 47, "i", 2, "c", {"n"}}));
 }
 
 TEST(HandoverFormat, RefusesANewerVersionAndEveryTruncation) {
