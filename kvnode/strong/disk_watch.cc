@@ -84,7 +84,8 @@ void DiskWatch::Run() {
   Probe(now_ns, stands_still);
   full_looks_ = shared_.DiskOf(shared_.host.self) == DiskState::kFull ? full_looks_ + 1 : 0;
   const bool hangs = stands_still && bad_looks_ >= kLooksToYield;
-  if (!hangs && full_looks_ < kFullLooksToYield) return;
+  // A node that is shutting down can still win an election, but clients cannot reach it.
+  if (!hangs && full_looks_ < kFullLooksToYield && !shared_.shuts_down) return;
   if (hangs && std::exchange(bad_looks_, kLooksToRecover) == kLooksToYield) {
     LogWarn("strong",
             "the disk is not completing writes; transferring leadership where a majority of "

@@ -11,6 +11,7 @@
 #include "kvnode/cluster/convergence_driver.h"
 #include "kvnode/cluster/eventual_plan.h"
 #include "kvnode/cluster/map_edit.h"
+#include "kvnode/cluster/map_file.h"
 #include "kvnode/cluster/split_driver.h"
 #include "kvnode/placement/fence.h"
 #include "kvnode/server/eventual/eventual_node.h"
@@ -179,7 +180,10 @@ void Member::CheckDisk(int64_t now_ns) {
     use.disk_bytes = space.capacity;
     use.disk_bytes_free = space.available + used.bytes_free;
   }
+  const bool was_nearly_full = nearly_full_;
   nearly_full_ = used.Full() || IsNearlyFull(use, nearly_full_);
+  if (was_nearly_full && !nearly_full_)
+    cluster::ReserveMapSpace(store_->disk(), map_.Get()->state());
 }
 
 cluster::Observations Member::Observe(int64_t now_ns) {
