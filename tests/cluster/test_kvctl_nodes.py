@@ -97,12 +97,18 @@ class Making(PeersTest):
         first, second, third = self.nodes
         endpoints = ('-e', ','.join(node.address for node in (third, second, first)))
         self.kvctl('status', *endpoints, status=1)
-        self.assertIn('node-3 is not in a cluster yet', self.said)
+        self.assertIn('node-3 is not in a cluster yet; create one', self.said)
         self.init(first)
         self.await_status(*endpoints)
+        self.kvctl('health', '--cluster', *endpoints)
         self.kvctl('cluster', 'add', second.node_address, *endpoints)
         self.assertEqual([each['name'] for each in self.kvctl_json('ring', *endpoints)['nodes']],
                          ['node-1', 'node-2'])
+        second.kill()
+        first.kill()
+        self.kvctl('status', *endpoints, status=1)
+        self.assertIn('no member of a cluster answers', self.said)
+        self.assertNotIn('cluster init', self.said)
 
     def test_nodes_are_added_one_by_one(self):
         first, second, third = self.nodes

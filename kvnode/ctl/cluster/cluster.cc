@@ -58,6 +58,8 @@ Result<int> Health(client::RemoteCluster& cluster, const StoreOptions& options) 
 }
 
 Result<int> HealthOfCluster(client::RemoteCluster& cluster, const StoreOptions& options) {
+  // This finds a member if there is one. Otherwise the report says what is wrong.
+  static_cast<void>(RefuseWaiting(cluster));
   client::RemoteAdmin admin(cluster);
   ASSIGN_OR_RETURN(const auto report, admin.CheckCluster(cluster.DefaultDeadline()));
   const client::DataHealth data = report.data.value_or(client::DataHealth());

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <bit>
+#include <set>
 
 #include "kvnode/base/bytes.h"
 #include "kvnode/client/remote/remote_admin.h"
@@ -143,11 +144,20 @@ Status RefuseWaiting(client::RemoteCluster& cluster) {
   const auto hello = nodes.hello();
   if (!hello || !hello->cluster_id.empty()) return {};
   // The endpoints may list a new node before the members of its future cluster.
+  std::set<std::string> waiting{hello->node_name};
   for (size_t asked = 1; asked < nodes.size(); ++asked) {
     nodes.Avoid(nodes.PickChannel().node);
     const auto other = cluster.Connect(kFindMax);
     if (!other) break;
     if (!other->cluster_id.empty()) return {};
+    waiting.insert(other->node_name);
+  }
+  // Advice to create a cluster would be harmful during an outage.
+  if (waiting.size() < nodes.size()) {
+    return Fail(ErrorCode::kUnavailable,
+                fmt::format("{} is not in a cluster yet, and no member of a cluster answers at the "
+                            "other endpoints",
+                            Escaped(hello->node_name)));
   }
   return Fail(ErrorCode::kUnavailable,
               fmt::format("{} is not in a cluster yet; create one with `kvctl cluster init`, or "
