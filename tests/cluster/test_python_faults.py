@@ -82,6 +82,18 @@ class LostAnswers(FaultTest):
                 action()
         self.assertEqual(node.methods(), ['keyspace_create', 'keyspace_drop', 'grant_set'])
 
+    def test_an_unanswered_change_of_the_history_is_unknown(self):
+        alter = Script(Close, refusal(ttypes.ErrorCode.DEADLINE_EXCEEDED))
+
+        def script(method, request):
+            if method == 'cluster_map':
+                return ttypes.ClusterMapReply(cluster_version=2)
+            return alter(method, request)
+        node = self.node(script, maps=True)
+        with self.assertRaises(metaring.UnknownOutcome):
+            self.client(node).keyspace_set_history('ks', 5)
+        self.assertEqual(node.methods().count('keyspace_alter'), 2)
+
     def test_a_later_refusal_does_not_make_it_known(self):
         denied = refusal(ttypes.ErrorCode.PERMISSION_DENIED)
         with self.assertRaisesRegex(metaring.UnknownOutcome, 'permission_denied'):

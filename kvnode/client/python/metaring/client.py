@@ -300,7 +300,8 @@ class Client(ClientSnapshots):
             name=name, keep_versions=keep_versions,
             keep_for_ms=0 if keep_for is None else to_millis(keep_for, 'keep_for'))
         self._require_version_2('keeping history', timeout)
-        self.call('keyspace_alter', request, Repeatable.ALWAYS, timeout)
+        # The change is safe to repeat. If an attempt goes unanswered, a failure is UnknownOutcome.
+        self.call('keyspace_alter', request, Repeatable.UNDER_ONE_ID, timeout)
 
     def _require_version_2(self, feature: str, timeout: float | None) -> None:
         """For what an older node would accept, and then ignore or fail to read."""
