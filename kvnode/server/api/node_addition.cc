@@ -131,6 +131,9 @@ Result<wire::NodeAddReply> AddNodes(Membership& membership, const wire::NodeAddR
   RETURN_IF_ERROR(member->keeper().Change(edit, deadline));
   const auto view = member->map().Get();
   RETURN_IF_ERROR(TellApplicants(applicants, view->state(), deadline));
+  // The admin's next command may go to another node.
+  constexpr std::chrono::seconds kSpreadWithin{2};
+  member->AwaitPeers(std::min(deadline, std::chrono::steady_clock::now() + kSpreadWithin));
   wire::NodeAddReply reply;
   reply.__set_node(client::ToWire(*view->Find(applicants.front().node.id)));
   for (const Applicant& each : std::span(applicants).subspan(1)) {
