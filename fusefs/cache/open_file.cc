@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "kvnode/base/check.h"
+#include "kvnode/fiber/now.h"
 #include "kvnode/fiber/preemption.h"
 
 namespace metaring::fusefs {
@@ -148,19 +149,42 @@ Status OpenFile::Buffer(const NewWrite& write, bool heeds_limits) {
   return {};
 }
 
-Status OpenFile::Append(ByteView data, bool clear_suid_sgid, AppendMode mode, HandleId handle) {
+Status OpenFile::Append(ByteView data, bool clear_suid_sgid, AppendMode mode, HandleId handle,
+                        std::optional<SecondPart> second_part) {
   if (data.size() > kAppendBytesMax) {
     return Fail(ErrorCode::kInvalidArgument, "one append is limited to 1 MiB");
   }
   if (data.empty()) return {};
   return InTurn([&]() -> Status {
+    const bool must_flush = TakeUpFirstPart(data.size());
+    if (must_flush && mode == AppendMode::kBuffered && !second_part) mode = AppendMode::kJoined;
     RETURN_IF_ERROR(AppendInTurn(data, clear_suid_sgid, mode, handle));
-    if (mode != AppendMode::kJoined) return {};
+    if (mode != AppendMode::kJoined) {
+      const fiber::PreemptibleLock lock(mutex_);
+      second_part_ = second_part;
+      if (second_part) second_part_due_ = fiber::Now() + second_part->wait_max;
+      return {};
+    }
     Status stored = FlushJoined(data.size());
     // The caller's write now returns the size of its first part, so that is complete.
     if (!stored && stored.error().code == ErrorCode::kNoSpace) static_cast<void>(WriteBackInTurn());
     return stored;
   });
+}
+
+void OpenFile::ExpectNoSecondPart(std::optional<uint32_t> thread) {
+  const fiber::PreemptibleLock lock(mutex_);
+  if (!second_part_ || (thread && (*thread == 0 || *thread != second_part_->thread))) return;
+  second_part_.reset();
+  second_part_ended_.NotifyAll();
+}
+
+// Ends the wait for a second part. True if buffering that would flush the first part without it.
+bool OpenFile::TakeUpFirstPart(size_t new_bytes) {
+  const fiber::PreemptibleLock lock(mutex_);
+  if (!std::exchange(second_part_, std::nullopt) || append_.data.empty()) return false;
+  second_part_ended_.NotifyAll();
+  return IsUnderPressure(new_bytes) || append_.data.size() + new_bytes > kAppendBytesMax;
 }
 
 // The last `new_bytes` of the pending append are not acknowledged, and have no quota grant.
@@ -186,7 +210,8 @@ Status OpenFile::AppendInTurn(ByteView data, bool clear_suid_sgid, AppendMode mo
     const bool may_join =
         !append_.unconfirmed && append_.data.size() + data.size() <= kAppendBytesMax;
     // A failed write-through is dropped, so it must not share a flush with acknowledged changes.
-    flush_first = !is_buffered || !may_join || IsUnderPressure(data.size()) || is_doomed_;
+    flush_first = !is_buffered || !may_join || is_doomed_ ||
+                  (mode != AppendMode::kJoined && IsUnderPressure(data.size()));
   }
   if (flush_first) RETURN_IF_ERROR(WriteBackInTurn());
   Flush flush;

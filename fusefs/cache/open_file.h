@@ -46,6 +46,13 @@ enum class AppendMode {
   kJoined,
 };
 
+// The kernel can split an append into two requests. If they were flushed apart, another client
+// could append between them.
+struct SecondPart {
+  uint32_t thread = 0;                   // that writes it; 0: unknown
+  std::chrono::nanoseconds wait_max{0};  // from the moment at which the first part is buffered
+};
+
 // Shared by all open files of a mount; outlives them.
 struct OpenFileContext {
   FileStore& store;
@@ -82,7 +89,11 @@ class OpenFile {
                       HandleId handle = kNoHandle);
   // Adds at most kAppendBytesMax in one piece, at the end that the file has when they are stored.
   // On error `data` is not kept and never sent again; after kUnknownOutcome it may be in the file.
-  Status Append(ByteView data, bool clear_suid_sgid, AppendMode mode, HandleId handle = kNoHandle);
+  // With `second_part`, this is buffered as a first part, and WriteBack waits for the next append.
+  Status Append(ByteView data, bool clear_suid_sgid, AppendMode mode, HandleId handle = kNoHandle,
+                std::optional<SecondPart> second_part = std::nullopt);
+  // Ends that wait. Given a `thread`, only if that thread is known to have written the first part.
+  void ExpectNoSecondPart(std::optional<uint32_t> thread = std::nullopt);
   // Changes attributes by descriptor. A size must not shrink the file, nor follow a pending append.
   void Change(const PendingAttributes& changes);
   // Truncates to nothing what never reached the store, with these changes: no write is needed.
@@ -94,8 +105,7 @@ class OpenFile {
     half_stored_ = true;
   }
 
-  // Brings everything that is pending to the store; nothing pending: no write. kDeadlineExceeded,
-  // kCancelled.
+  // Flushes all that is pending, after waiting for a SecondPart. kDeadlineExceeded, kCancelled.
   Status WriteBack();
   // Runs a change of this file that goes to the store by itself (truncate, fallocate, chmod by
   // path), in the file's turn. With `write_back_first` everything pending is stored before; but a
@@ -126,6 +136,7 @@ class OpenFile {
   Inode Attributes() const;
   bool HasPending() const;
   bool HasPendingAppend() const;
+  bool AwaitsSecondPart() const;
   // A chmod is not in the store yet, nor in the ACL that shows it.
   bool ModeIsPending() const;
   // Monotonic nanoseconds when the oldest pending change was made; nothing when none is pending.
@@ -167,6 +178,8 @@ class OpenFile {
 
   Status Buffer(const NewWrite& write, bool heeds_limits);
   Status TakeTurn();
+  Status TakeTurnAfterSecondPart();
+  bool AwaitsSecondPartLocked() const REQUIRES(mutex_);
   void EndTurn();
   Status WriteBackInTurn();
   Status WriteThroughInTurn(const NewWrite& write);
@@ -176,6 +189,7 @@ class OpenFile {
   void AbandonInTurn(const Error& why);
   void Clear() REQUIRES(mutex_);
   Result<bool> IsBasisCurrent();
+  bool TakeUpFirstPart(size_t new_bytes);
   Status AppendInTurn(ByteView data, bool clear_suid_sgid, AppendMode mode, HandleId handle);
   Status FlushJoined(size_t new_bytes);
   Leaving PrepareLeaving() REQUIRES(mutex_);
@@ -213,6 +227,9 @@ class OpenFile {
   DirtyBlocks dirty_ GUARDED_BY(mutex_);
   PendingAppend append_ GUARDED_BY(mutex_);         // follows dirty_; changes only in a turn
   bool append_leaving_ GUARDED_BY(mutex_) = false;  // it is on its way, and append_ is empty
+  std::optional<SecondPart> second_part_ GUARDED_BY(mutex_);  // may still follow append_
+  std::chrono::steady_clock::time_point second_part_due_ GUARDED_BY(mutex_);
+  fiber::CondVar second_part_ended_;
   PendingAttributes pending_ GUARDED_BY(mutex_);
   Leaving leaving_ GUARDED_BY(mutex_);                       // null: nothing is on its way
   PendingAttributes leaving_attributes_ GUARDED_BY(mutex_);  // the attributes in leaving_

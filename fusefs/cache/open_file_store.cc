@@ -18,6 +18,30 @@ Status OpenFile::TakeTurn() {
   return turn_.Take(mutex_, deadline, "another flush of the file");
 }
 
+bool OpenFile::AwaitsSecondPart() const {
+  const fiber::PreemptibleLock lock(mutex_);
+  return AwaitsSecondPartLocked();
+}
+
+bool OpenFile::AwaitsSecondPartLocked() const {
+  return second_part_ && !append_.data.empty() && fiber::Now() < second_part_due_;
+}
+
+// The second part needs the turn, so this waits without it.
+Status OpenFile::TakeTurnAfterSecondPart() {
+  const fiber::PreemptibleLock lock(mutex_);
+  const auto deadline =
+      (AwaitsSecondPartLocked() ? second_part_due_ : fiber::Now()) + context_.turn_wait_max;
+  while (true) {
+    RETURN_IF_ERROR(turn_.Take(mutex_, deadline, "another flush of the file"));
+    if (!AwaitsSecondPartLocked() || fiber::Now() >= deadline) return {};
+    turn_.End();
+    if (fiber::Cancelled())
+      return Fail(ErrorCode::kCancelled, "interrupted while waiting for the rest of an append");
+    second_part_ended_.WaitFor(mutex_, second_part_due_ - fiber::Now());
+  }
+}
+
 void OpenFile::EndTurn() {
   const fiber::PreemptibleLock lock(mutex_);
   turn_.End();
@@ -123,7 +147,10 @@ Status OpenFile::WriteBackInTurn() {
 
 Status OpenFile::WriteBack() {
   if (!HasPending() && !is_doomed_) return {};
-  return InTurn([this] { return WriteBackInTurn(); });
+  RETURN_IF_ERROR(TakeTurnAfterSecondPart());
+  Status stored = WriteBackInTurn();
+  EndTurn();
+  return stored;
 }
 
 Status OpenFile::WriteThroughInTurn(const NewWrite& write) {

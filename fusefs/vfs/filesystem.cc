@@ -268,6 +268,7 @@ Status Filesystem::Store(std::chrono::nanoseconds patience) {
   writeback::Buffer* const buffer = stack_.buffer();
   is_storing_ = true;
   if (buffer != nullptr) buffer->GiveUpAfter(patience);
+  for (const auto& file : unflushed_.files().Pending()) file->ExpectNoSecondPart();
   // Before the background, which may wait for one of them.
   doubts_.Stop();
   background_.Stop();

@@ -3,6 +3,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <unordered_set>
 #include <utility>
 
@@ -31,6 +32,10 @@ Status Succession::Flush() {
 bool Succession::IsClean() const {
   return !parts_.unflushed.files().AnyPending() &&
          (buffer_ == nullptr || buffer_->stats().dirty_bytes == 0);
+}
+
+bool Succession::AwaitsSecondPart() const {
+  return std::ranges::any_of(parts_.unflushed.files().Pending(), &OpenFile::AwaitsSecondPart);
 }
 
 bool Succession::TryFreeze() {

@@ -44,6 +44,8 @@ class Succession {
   bool HasUnreportedLoss(Ino ino) const { return !parts_.losses.Peek(ino); }
   // A notification can be waiting for a request that has not been read.
   bool IsNotifying() const { return !parts_.invalidator.is_idle(); }
+  // Flush would wait for the rest of a split append, which may be a request that has not been read.
+  bool AwaitsSecondPart() const;
   // After Flush, while no request runs. If it succeeds, the core must not serve another one.
   bool TryFreeze();
 

@@ -55,6 +55,7 @@ void HandleLseek(fuse_req_t raw, fuse_ino_t ino, off_t offset, int whence, fuse_
     call.reply.Errno(EINVAL);
     return;
   }
+  call.filesystem.content().NoteOtherCall(call.request, call.InoOf(ino));
   const Seek what = whence == SEEK_DATA ? Seek::kData : Seek::kHole;
   const Result<int64_t> found =
       offset < 0 ? Fail(ErrorCode::kNoData, "")

@@ -53,6 +53,7 @@ void ChangeLock(fuse_req_t request, fuse_ino_t node_id, const fuse_file_info& fi
     reply.Errno(ENOLCK);
     return;
   }
+  call.filesystem.content().NoteOtherCall(call.request, ino);
   const auto keep_waiting = [&] { return !wanted.wait || ProlongCurrentRequest(); };
   const Result<LockOutcome> outcome =
       unlock ? locks.Unlock(ino, wanted.lock) : locks.Lock(ino, wanted, keep_waiting);

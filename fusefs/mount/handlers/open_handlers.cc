@@ -64,6 +64,7 @@ void HandleCreate(fuse_req_t raw, fuse_ino_t parent, const char* name, mode_t mo
 
 void HandleFlush(fuse_req_t raw, fuse_ino_t ino, fuse_file_info* file) {
   Call call(raw);
+  call.filesystem.content().NoteOtherCall(call.request, call.InoOf(ino));
   const Status flushed =
       call.filesystem.handles().Flush(call.InoOf(ino), HandleOf(*file), file->lock_owner);
   call.CheckLockers(ino);

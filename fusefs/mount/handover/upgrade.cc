@@ -36,6 +36,7 @@ Status FlushUntil(vfs::Filesystem& filesystem, vfs::Scheduler& scheduler,
 }
 
 // A running request can wait for a notification, and that for a request which is still unread.
+// So can a flush, for the second part of an append.
 bool TryToPause(RequestLoop& loop, vfs::Filesystem& filesystem, vfs::Scheduler& scheduler,
                 steady_clock::time_point end) {
   constexpr std::chrono::microseconds kLookEvery{500};
@@ -44,7 +45,7 @@ bool TryToPause(RequestLoop& loop, vfs::Filesystem& filesystem, vfs::Scheduler& 
   for (int blocked = 0; steady_clock::now() < end; std::this_thread::sleep_for(kLookEvery)) {
     loop.Interrupt();
     filesystem.locks().WakeWaiters();
-    if (filesystem.succession().IsNotifying()) {
+    if (filesystem.succession().IsNotifying() || filesystem.succession().AwaitsSecondPart()) {
       if (++blocked % kLooksPerAdmission == 0) loop.gate().AdmitOne();
     } else if (loop.IsQuiet()) {
       if (!FlushUntil(filesystem, scheduler, end)) break;

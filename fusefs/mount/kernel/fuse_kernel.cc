@@ -67,9 +67,9 @@ std::optional<bool> FuseKernel::IsSeeking(const vfs::Request& request) const {
   return NamesSeek(line);
 }
 
-bool FuseKernel::WritesExactly(const vfs::Request& request, size_t bytes) const {
-  return ProcUsesOwnPids() &&
-         WriteBytesOf(AwaitSyscallLineOf(static_cast<pid_t>(request.thread))) == bytes;
+std::optional<size_t> FuseKernel::WriteSize(const vfs::Request& request) const {
+  if (!ProcUsesOwnPids()) return std::nullopt;
+  return WriteBytesOf(AwaitSyscallLineOf(static_cast<pid_t>(request.thread)));
 }
 
 bool FuseKernel::MayWorkUnderAny(const vfs::Request& request,

@@ -53,8 +53,8 @@ class Kernel {
   virtual bool IsRenaming(const Request& request) const = 0;
   // Nothing if the caller cannot be inspected.
   virtual std::optional<bool> IsSeeking(const Request& request) const = 0;
-  // Whether it is in a write(2) or pwrite(2) of exactly so many bytes.
-  virtual bool WritesExactly(const Request& request, size_t bytes) const = 0;
+  // The count of its write(2) or pwrite(2). Nothing in other calls, or if it cannot be inspected.
+  virtual std::optional<size_t> WriteSize(const Request& request) const = 0;
   // Whether it belongs to a holder of one of these locks, or to a descendant. True if it cannot be
   // seen.
   virtual bool MayWorkUnderAny(const Request& request, std::span<const LockHolder> locks) const = 0;

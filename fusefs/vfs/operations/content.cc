@@ -21,6 +21,11 @@ bool BypassesPages(const Access& access) {
   return !access.is_mapping && (access.handle.is_direct() || (access.flags & O_DIRECT) != 0);
 }
 
+// The kernel sends FSYNC after the last part of such a write, and returns its error.
+bool IsFollowedByFsync(const Access& access) {
+  return !BypassesPages(access) && (access.flags & O_DSYNC) != 0;
+}
+
 Result<Bytes> ReadStored(const Context& context, const Node& node, int64_t offset, size_t length) {
   const uint32_t block_bytes = context.volume.options.block_bytes;
   if (offset >= node.inode.size || length == 0) return Bytes{};
@@ -196,11 +201,19 @@ bool Content::MustBeDurable(const Access& access) const {
 
 // The kernel ends a request after a page that it has not cached and fills only in part
 // (fuse_fill_write_pages in fs/fuse/file.c). Only the caller's arguments show whether more follows.
-bool Content::MayBeFirstPart(const Request& request, int64_t offset, size_t bytes) const {
+std::optional<SecondPart> Content::SecondPartOf(const Request& request, const Access& access,
+                                                int64_t offset, size_t bytes) const {
+  constexpr std::chrono::milliseconds kCertainWaitMax{5000};
+  constexpr std::chrono::milliseconds kUncertainWaitMax{200};
   const int64_t page_bytes = parts_.options.page_bytes;
   const int64_t in_page = offset % page_bytes;
-  return in_page != 0 && in_page + static_cast<int64_t>(bytes) == page_bytes &&
-         !parts_.kernel.WritesExactly(request, bytes);
+  if (BypassesPages(access) || in_page == 0 || in_page + static_cast<int64_t>(bytes) != page_bytes)
+    return std::nullopt;
+  const std::optional<size_t> total = parts_.kernel.WriteSize(request);
+  if (total == bytes) return std::nullopt;
+  // FSYNC would flush a complete append, and its caller would repeat that after EINTR.
+  if (MustBeDurable(access) && !(total && IsFollowedByFsync(access))) return std::nullopt;
+  return SecondPart{request.thread, total ? kCertainWaitMax : kUncertainWaitMax};
 }
 
 // The kernel takes the offset of an append from its cached size, which other clients do not change.
@@ -210,9 +223,9 @@ Status Content::Append(const Request& request, const Access& access, OpenFile& f
   const Ino ino = access.ino;
   const int64_t end = offset + std::ssize(data);
   const bool is_direct = access.handle.is_direct();
-  const bool is_durable = MustBeDurable(access);
-  const bool may_be_continued =
-      !is_direct && !is_durable && MayBeFirstPart(request, offset, data.size());
+  const auto second_part = SecondPartOf(request, access, offset, data.size());
+  const bool may_be_continued = second_part.has_value();
+  const bool is_durable = MustBeDurable(access) && !may_be_continued;
   using enum Unflushed::Buffering;
   Unflushed::Buffering buffering = kRefused;
   if (!is_durable && !is_direct) {
@@ -220,6 +233,8 @@ Status Content::Append(const Request& request, const Access& access, OpenFile& f
                      unflushed.AdmitCachedAppend(file, offset, data.size(), may_be_continued));
   } else if (!is_durable && unflushed.MayBuffer(file, data.size())) {
     buffering = kAllowed;
+  } else if (IsFollowedByFsync(access) && file.AwaitsSecondPart()) {
+    buffering = kJoined;
   }
   const bool may_buffer = buffering == kAllowed;
   const bool is_buffered = buffering != kRefused;
@@ -227,7 +242,7 @@ Status Content::Append(const Request& request, const Access& access, OpenFile& f
   AppendMode mode = is_buffered ? AppendMode::kBuffered : AppendMode::kWriteThrough;
   if (buffering == kJoined) mode = AppendMode::kJoined;
   const auto append = [&] {
-    return file.Append(data, request.kill_suidgid, mode, access.handle.id());
+    return file.Append(data, request.kill_suidgid, mode, access.handle.id(), second_part);
   };
   Status status = buffering == kFirstPart
                       ? unflushed.BufferFirstPart(file, request.thread, data.size(), append)
@@ -242,6 +257,8 @@ Status Content::Append(const Request& request, const Access& access, OpenFile& f
   RETURN_IF_ERROR(status);
   if (is_durable) {
     Status synced = unflushed.Sync(ino, access.handle.id());
+    // An error for a second part would make a short write of an append that is kept whole.
+    if (buffering == kJoined) return {};
     return synced || synced.error().code == ErrorCode::kNoSpace ? synced
                                                                 : AsUncertainAppend(synced.error());
   }
@@ -279,6 +296,8 @@ Status Content::WritePages(const Access& access, OpenFile& file, int64_t offset,
 
 Status Content::WriteAt(const Request& request, const Access& access, OpenFile& file,
                         int64_t offset, ByteView data) {
+  // The kernel holds the inode's lock, as it does across all parts of an append.
+  file.ExpectNoSecondPart();
   const bool is_durable = MustBeDurable(access);
   const HandleId id = access.handle.id();
   const bool may_buffer = !is_durable && parts_.unflushed.MayBuffer(file, data.size(), offset);
@@ -329,6 +348,11 @@ Status Content::Write(const Request& request, const Access& access, int64_t offs
   Status status = AdmitAndWrite(request, access, offset, data);
   if (access.is_mapping) ++page_writes_ended_;
   return status;
+}
+
+void Content::NoteOtherCall(const Request& request, Ino ino) {
+  if (const auto file = parts_.unflushed.files().Find(ino))
+    file->ExpectNoSecondPart(request.thread);
 }
 
 bool Content::AwaitPageWrites(std::chrono::nanoseconds timeout) const {

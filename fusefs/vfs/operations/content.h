@@ -29,6 +29,8 @@ class Content {
 
   Result<Bytes> Read(const Request& request, const Access& access, int64_t offset, size_t length);
   Status Write(const Request& request, const Access& access, int64_t offset, ByteView data);
+  // The caller is not in a write, so flushes need not wait for a second part of its last append.
+  void NoteOtherCall(const Request& request, Ino ino);
   // Waits until the kernel has no backlog of mapped pages to write back. False after `timeout`.
   bool AwaitPageWrites(std::chrono::nanoseconds timeout) const;
   // kNoData: there is no such place.
@@ -55,7 +57,8 @@ class Content {
                                             int64_t offset, ByteView data);
   Status AdmitRead(const Access& access, bool fills_pages) const;
   bool MustBeDurable(const Access& access) const;
-  bool MayBeFirstPart(const Request& request, int64_t offset, size_t bytes) const;
+  std::optional<SecondPart> SecondPartOf(const Request& request, const Access& access,
+                                         int64_t offset, size_t bytes) const;
   Status AdmitAndWrite(const Request& request, const Access& access, int64_t offset, ByteView data);
   Status WriteData(const Request& request, const Access& access, int64_t offset, ByteView data);
   Status WriteAt(const Request& request, const Access& access, OpenFile& file, int64_t offset,

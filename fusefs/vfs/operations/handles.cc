@@ -251,6 +251,8 @@ Status Handles::Flush(Ino ino, Handle handle, uint64_t lock_owner) {
 }
 
 Status Handles::Fsync(const Request& request, Ino ino, Handle handle) {
+  // The kernel holds the inode's lock, as it does across all parts of a write.
+  if (const auto file = parts_.unflushed.files().Find(ino)) file->ExpectNoSecondPart();
   const auto sync = [&]() -> Status {
     ASSIGN_OR_RETURN(const auto admission, parts_.locks.AdmitChange(request, ino));
     return parts_.unflushed.Fsync(ino, handle.id());

@@ -9,7 +9,7 @@ Status FirstParts::Replace(Ino ino, uint32_t thread, const std::function<Status(
   RETURN_IF_ERROR(TakeTurn());
   FlushLast(ino, thread);
   Status buffered = buffer();
-  if (buffered) last_ = Part{ino, thread, fiber::Now()};
+  if (buffered) last_ = ino;
   const MutexLock lock(mutex_);
   turn_.End();
   return buffered;
@@ -20,19 +20,11 @@ Status FirstParts::TakeTurn() {
   return turn_.Take(mutex_, fiber::Now() + wait_max_, "another append");
 }
 
-// The kernel does not say whether a second part follows, but it sends one at once.
 void FirstParts::FlushLast(Ino ino, uint32_t thread) {
-  constexpr std::chrono::milliseconds kSecondPartWaitMax{50};
-  constexpr std::chrono::milliseconds kPollTime{1};
-  const auto file = last_ ? files_.Find(last_->ino) : nullptr;
+  const auto file = last_ ? files_.Find(*last_) : nullptr;
   if (!file) return;
   // A thread has one write at a time, and so has a file.
-  const bool has_returned = last_->ino == ino || (thread != 0 && last_->thread == thread);
-  const auto deadline = last_->buffered_at + kSecondPartWaitMax;
-  while (!has_returned && file->HasPendingAppend() && fiber::Now() < deadline &&
-         !fiber::Cancelled()) {
-    fiber::SleepFor(kPollTime);
-  }
+  file->ExpectNoSecondPart(*last_ == ino ? std::nullopt : std::optional(thread));
   // The file reports its own errors.
   if (file->HasPendingAppend()) static_cast<void>(file->WriteBack());
 }

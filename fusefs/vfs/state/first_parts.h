@@ -29,18 +29,12 @@ class FirstParts {
   Status Replace(Ino ino, uint32_t thread, const std::function<Status()>& buffer);
 
  private:
-  struct Part {
-    Ino ino;
-    uint32_t thread = 0;  // 0: unknown
-    std::chrono::steady_clock::time_point buffered_at;
-  };
-
   Status TakeTurn();
   void FlushLast(Ino ino, uint32_t thread);
 
   OpenFiles& files_;
   const std::chrono::nanoseconds wait_max_;
-  std::optional<Part> last_;  // belongs to the caller who has the turn
+  std::optional<Ino> last_;  // the file of the last part; belongs to the caller who has the turn
 
   Mutex mutex_;
   Turn turn_ GUARDED_BY(mutex_);

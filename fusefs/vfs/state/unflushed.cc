@@ -89,16 +89,15 @@ Status Unflushed::MakeRoomForFirstPart(OpenFile& file, size_t bytes) {
 
 Result<Unflushed::Buffering> Unflushed::AdmitCachedAppend(OpenFile& file, int64_t offset,
                                                           size_t bytes, bool may_be_first_part) {
-  // Only the recall of a write lease says that the file has got a quota.
-  if (!leases_.IsValid(file.ino())) RETURN_IF_ERROR(file.RefreshQuotas());
+  const bool may_be_second_part =
+      offset % parts_.options.page_bytes == 0 && file.HasPendingAppend();
+  // Only the recall of a write lease says that the file has got a quota. A second part without a
+  // lease is flushed at once, which checks the quotas.
+  if (!leases_.IsValid(file.ino()) && !may_be_second_part) RETURN_IF_ERROR(file.RefreshQuotas());
   const bool is_ample = HasAmpleQuota(file.Attributes(), bytes, 0);
-  if (is_ample && MayBuffer(file, bytes)) {
-    file.has_quota_grant() = true;
-    return Buffering::kAllowed;
-  }
-  if (offset % parts_.options.page_bytes == 0) {
-    return file.HasPendingAppend() ? Buffering::kJoined : Buffering::kRefused;
-  }
+  if (is_ample) file.has_quota_grant() = true;
+  if (is_ample && HasLeaseAndSpace(file, bytes)) return Buffering::kAllowed;
+  if (may_be_second_part) return Buffering::kJoined;
   if (!may_be_first_part) return Buffering::kRefused;
   if (!is_ample) return Buffering::kFirstPart;
   file.has_quota_grant() = true;
@@ -114,10 +113,14 @@ Status Unflushed::BufferFirstPart(OpenFile& file, uint32_t thread, size_t bytes,
   });
 }
 
-// On a cluster only a write lease lets snapshots and new quotas ask for buffered changes.
-// In write-back mode close is no barrier, so a write may be buffered only if it will find space.
 bool Unflushed::MayBuffer(OpenFile& file, size_t bytes, int64_t offset) {
   if ((bytes > 0 || offset > 0) && !TakeQuotaGrant(file, bytes, offset)) return false;
+  return HasLeaseAndSpace(file, bytes);
+}
+
+// On a cluster only a write lease lets snapshots and new quotas ask for buffered changes.
+// In write-back mode close is no barrier, so a write may be buffered only if it will find space.
+bool Unflushed::HasLeaseAndSpace(OpenFile& file, size_t bytes) {
   if (!parts_.options.shared) return !is_writeback();
   if (!leases_.MayBuffer(file)) {
     // It may have quotas that are unknown here, and pages are buffered all the same.

@@ -122,6 +122,7 @@ class Unflushed final : private FileStore {
   Status MakeRoomForFirstPart(OpenFile& file, size_t bytes);
   bool HasAmpleQuota(const Inode& inode, size_t bytes, int64_t offset) const;
   bool TakeQuotaGrant(OpenFile& file, size_t bytes, int64_t offset);
+  bool HasLeaseAndSpace(OpenFile& file, size_t bytes);
   Result<Node> Load(Ino ino) override { return parts_.locator.Load(ino); }
   Result<std::vector<Block>> ReadBlocks(const Node& node, uint64_t first, uint64_t count) override {
     return fusefs::ReadBlocks(parts_.context, node, first, count);

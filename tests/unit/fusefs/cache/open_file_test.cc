@@ -439,6 +439,49 @@ TEST_F(OpenFileTest, AFailedAppendIsDroppedButAcknowledgedOnesStay) {
   EXPECT_EQ(context_.dirty_bytes, 0U);
 }
 
+class SplitAppendTest : public OpenFileTest {
+ protected:
+  static constexpr uint32_t kThread = 7;
+
+  void AppendFirstPart(std::chrono::nanoseconds wait_max) {
+    ASSERT_TRUE(
+        file_.Append("ab", false, AppendMode::kBuffered, kNoHandle, SecondPart{kThread, wait_max}));
+  }
+};
+
+TEST_F(SplitAppendTest, AFlushWaitsForTheSecondPart) {
+  AppendFirstPart(std::chrono::hours(1));
+  auto flushed = std::async(std::launch::async, [this] { return file_.WriteBack(); });
+  EXPECT_EQ(flushed.wait_for(std::chrono::milliseconds(50)), std::future_status::timeout);
+  ASSERT_TRUE(file_.Append("cd", false, AppendMode::kBuffered));
+  ASSERT_TRUE(flushed.get());
+  EXPECT_EQ(store_.blocks[0], "abcd");
+  EXPECT_EQ(store_.stores, 1);
+}
+
+TEST_F(SplitAppendTest, AFlushGoesOnIfNoSecondPartComes) {
+  AppendFirstPart(std::chrono::milliseconds(10));
+  ASSERT_TRUE(file_.WriteBack());
+  EXPECT_EQ(store_.blocks[0], "ab");
+}
+
+TEST_F(SplitAppendTest, OnlyTheWritingThreadEndsTheWait) {
+  AppendFirstPart(std::chrono::hours(1));
+  file_.ExpectNoSecondPart(0);
+  file_.ExpectNoSecondPart(kThread + 1);
+  EXPECT_TRUE(file_.AwaitsSecondPart());
+  file_.ExpectNoSecondPart(kThread);
+  EXPECT_FALSE(file_.AwaitsSecondPart());
+}
+
+TEST_F(SplitAppendTest, MemoryPressureFlushesBothPartsTogether) {
+  context_.dirty_bytes += kDirtyBytesMax;
+  AppendFirstPart(std::chrono::hours(1));
+  ASSERT_TRUE(file_.Append("cd", false, AppendMode::kBuffered));
+  EXPECT_EQ(store_.blocks[0], "abcd");
+  EXPECT_EQ(store_.stores, 1);
+}
+
 TEST_F(OpenFileTest, ACutOnAFullVolumeCutsPendingAppends) {
   ASSERT_TRUE(file_.Append("abcdef", false, AppendMode::kBuffered));
   store_.fail_with = ErrorCode::kNoSpace;

@@ -21,7 +21,7 @@ class TestKernel final : public Kernel {
   bool CallsThroughDescriptor(const Request&) const override { return false; }
   bool IsRenaming(const Request&) const override { return false; }
   std::optional<bool> IsSeeking(const Request&) const override { return false; }
-  bool WritesExactly(const Request&, size_t) const override { return false; }
+  std::optional<size_t> WriteSize(const Request&) const override { return {}; }
   bool MayWorkUnderAny(const Request&, std::span<const LockHolder>) const override { return false; }
 
   void PrepareToNotify() override {}

@@ -1,0 +1,106 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Appends through the page cache stay whole, whatever happens between their two requests."""
+
+import concurrent.futures
+import contextlib
+import fcntl
+import mmap
+import os
+import signal
+import threading
+
+from handover_harness import upgrade
+from harness import main, wait_until
+from quota_harness import QuotaTest
+
+PAGE = mmap.PAGESIZE
+# How long the disturbance gets. The mount waits five times as long for a second part.
+GAP_SECONDS = 1
+
+
+@contextlib.contextmanager
+def cached_appender(path, flags=0):
+    descriptor = os.open(path, os.O_RDWR | os.O_CREAT | flags)
+    try:
+        fcntl.fcntl(descriptor, fcntl.F_SETFL, os.O_APPEND)
+        yield descriptor
+    finally:
+        os.close(descriptor)
+
+
+def append_to(path, data):
+    with open(path, 'ab', 0) as file:
+        file.write(data)
+
+
+class SplitAppends(QuotaTest):
+    def setUp(self):
+        super().setUp()
+        self.other = self.mount_with('other').path
+        self.threads = self.enterContext(concurrent.futures.ThreadPoolExecutor())
+
+    def assert_whole(self, root, name, disturb, flags=0):
+        """The second part's bytes are in a page of a stopped mount, so the kernel waits for it."""
+        self.volume.write_bytes(f'{name}.source', b'a' * 2 * PAGE)
+        source = self.mount_with(f'{name}-source')
+        with open(source.path / f'{name}.source', 'rb') as file, \
+                mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_COPY) as pages, \
+                memoryview(pages) as record, cached_appender(root / name, flags) as log:
+            pages.madvise(mmap.MADV_RANDOM)
+            pages[0] = pages[0]
+            os.write(log, b'<')
+            os.kill(source.process.pid, signal.SIGSTOP)
+            try:
+                written = self.threads.submit(lambda: os.write(log, record[1:]))
+                wait_until(lambda: os.fstat(log).st_size == PAGE, 'the first part has arrived')
+                disturbed = self.threads.submit(disturb, log)
+                concurrent.futures.wait([disturbed], GAP_SECONDS)
+                self.assertFalse(written.done())
+            finally:
+                os.kill(source.process.pid, signal.SIGCONT)
+            self.assertEqual(written.result(), 2 * PAGE - 1)
+            disturbed.result()
+        wait_until(lambda: self.volume.stat(name).size == 2 * PAGE + 1, 'all is stored')
+        self.assertIn(self.volume.read_bytes(name).index(b'b'), (1, 2 * PAGE))
+
+    def test_another_mount_appends_between_the_parts(self):
+        for root in self.root, self.buffered:
+            with self.subTest(root.name):
+                name = root.name
+                self.assert_whole(root, name, lambda _: append_to(self.other / name, b'b'))
+
+    def test_another_thread_closes_the_file_between_the_parts(self):
+        def close_and_append(log):
+            os.close(os.dup(log))
+            append_to(self.other / 'log', b'b')
+        self.assert_whole(self.mount_with('plain', 'delegation=off').path, 'log', close_and_append)
+
+    def test_a_synchronous_append_is_not_stored_in_parts(self):
+        self.assert_whole(self.root, 'log', lambda _: append_to(self.other / 'log', b'b'),
+                          os.O_DSYNC)
+
+    def test_an_upgrade_of_the_mount_does_not_separate_the_parts(self):
+        size, done = PAGE, threading.Event()
+        self.volume.write_bytes('log', b'<')
+
+        def append(root, letter):
+            with cached_appender(root / 'log') as log:
+                while not done.is_set():
+                    self.assertEqual(os.write(log, letter * size), size)
+        appenders = [self.threads.submit(append, self.root, b'a'),
+                     self.threads.submit(append, self.other, b'b')]
+        try:
+            for _ in range(4):
+                upgrade(self.mounts[0])
+        finally:
+            done.set()
+        for appender in appenders:
+            appender.result()
+        content = self.volume.read_bytes('log')[1:]
+        self.assertEqual({content[at:at + size] for at in range(0, len(content), size)},
+                         {b'a' * size, b'b' * size})
+
+
+if __name__ == '__main__':
+    main()
