@@ -17,14 +17,14 @@ from test_mount_races import at_once
 
 
 def write_first_part(log, count):
-    """The mount cannot see the size of a writev, so it expects more after the end of a page."""
-    return os.writev(log.fileno(), [b'x' * count])
+    """The mount cannot see the size of a pwritev, so it expects more after the end of a page."""
+    return os.pwritev(log.fileno(), [b'x' * count], -1)
 
 
 class QuotaAppends(QuotaTest):
-    def size_in_new_snapshot(self, path):
+    def size_in_new_snapshot(self, path, prefix=''):
         """Without kvctl: a child process closes its copies of open files, which flushes them."""
-        name = path.replace('/', '-')
+        name = prefix + path.replace('/', '-')
         self.client.snapshot_create('vol', name)
         return self.client.volume('vol', snapshot=name).stat(path).size
 
@@ -181,6 +181,9 @@ class QuotaAppends(QuotaTest):
                 log.write(b'x' * 96)
                 os.pwrite(log.fileno(), b'x' * 4000, 0)
                 self.assertEqual(self.volume.stat(path).size, 8192)
+                log.write(b'x' * 96)
+                os.writev(log.fileno(), [b'x' * 3000, b'x' * 1000])
+                self.assertEqual(self.size_in_new_snapshot(path, 'later'), 12288)
 
     def test_a_cached_append_that_a_quota_cuts_short_is_seen_at_once(self):
         self.limit('top', '--max-bytes', 30_000)

@@ -4,6 +4,7 @@
 
 import concurrent.futures
 import contextlib
+import errno
 import fcntl
 import mmap
 import os
@@ -12,7 +13,7 @@ import threading
 
 from handover_harness import upgrade
 from harness import main, wait_until
-from quota_harness import QuotaTest
+from quota_harness import MIB, QuotaTest
 
 PAGE = mmap.PAGESIZE
 # How long the disturbance gets. The mount waits five times as long for a second part.
@@ -29,6 +30,10 @@ def cached_appender(path, flags=0):
         os.close(descriptor)
 
 
+def write_vector(descriptor, data):
+    return os.writev(descriptor, [data[:100], data[100:]])
+
+
 def append_to(path, data):
     with open(path, 'ab', 0) as file:
         file.write(data)
@@ -40,7 +45,7 @@ class SplitAppends(QuotaTest):
         self.other = self.mount_with('other').path
         self.threads = self.enterContext(concurrent.futures.ThreadPoolExecutor())
 
-    def assert_whole(self, root, name, disturb, flags=0):
+    def assert_whole(self, root, name, disturb, flags=0, write=os.write):
         """The second part's bytes are in a page of a stopped mount, so the kernel waits for it."""
         self.volume.write_bytes(f'{name}.source', b'a' * 2 * PAGE)
         source = self.mount_with(f'{name}-source')
@@ -52,7 +57,7 @@ class SplitAppends(QuotaTest):
             os.write(log, b'<')
             os.kill(source.process.pid, signal.SIGSTOP)
             try:
-                written = self.threads.submit(lambda: os.write(log, record[1:]))
+                written = self.threads.submit(lambda: write(log, record[1:]))
                 wait_until(lambda: os.fstat(log).st_size == PAGE, 'the first part has arrived')
                 disturbed = self.threads.submit(disturb, log)
                 concurrent.futures.wait([disturbed], GAP_SECONDS)
@@ -77,8 +82,22 @@ class SplitAppends(QuotaTest):
         self.assert_whole(self.mount_with('plain', 'delegation=off').path, 'log', close_and_append)
 
     def test_a_synchronous_append_is_not_stored_in_parts(self):
-        self.assert_whole(self.root, 'log', lambda _: append_to(self.other / 'log', b'b'),
-                          os.O_DSYNC)
+        for name, write in ('write', os.write), ('writev', write_vector):
+            with self.subTest(name):
+                self.assert_whole(self.root, name, lambda _: append_to(self.other / name, b'b'),
+                                  os.O_DSYNC, write)
+
+    def test_a_synchronous_append_that_a_full_volume_refuses_is_not_stored_later(self):
+        root = self.mount_with('small', 'max_bytes=200K', volume='small').path
+        (root / 'filler').write_bytes(b'x' * 150_000)
+        written = 0
+        with cached_appender(root / 'log', os.O_DSYNC) as log:
+            with self.assertRaises(OSError) as refused:
+                while written < MIB:
+                    written += os.write(log, b'a' * 9001)
+            self.assertEqual(refused.exception.errno, errno.ENOSPC)
+            (root / 'filler').unlink()
+        self.assertEqual(self.client.volume('small').stat('log').size, written)
 
     def test_an_upgrade_of_the_mount_does_not_separate_the_parts(self):
         size, done = PAGE, threading.Event()

@@ -5,13 +5,16 @@
 
 #include <fcntl.h>
 #include <sys/syscall.h>
+#include <sys/uio.h>
 #include <unistd.h>
 
 #include <array>
+#include <bit>
 #include <charconv>
 #include <climits>
 #include <cstdio>
 #include <optional>
+#include <vector>
 
 #include "kvnode/fiber/fiber.h"
 
@@ -80,6 +83,22 @@ std::optional<size_t> WriteBytesOf(std::string_view line) {
   return static_cast<size_t>(*count);
 }
 
+std::optional<size_t> WritevBytesOf(std::string_view line, pid_t tid) {
+  if (SignedNumber<10>(NextWord(line)) != SYS_writev) return std::nullopt;
+  NextWord(line);  // the descriptor
+  const auto address = NextArgument(line);
+  const auto count = NextArgument(line);
+  if (!address || !count || *count <= 0 || *count > IOV_MAX) return std::nullopt;
+  std::vector<iovec> buffers(static_cast<size_t>(*count));
+  const iovec here{buffers.data(), buffers.size() * sizeof(iovec)};
+  const iovec there{std::bit_cast<void*>(*address), here.iov_len};
+  if (::process_vm_readv(tid, &here, 1, &there, 1, 0) != static_cast<ssize_t>(here.iov_len))
+    return std::nullopt;
+  size_t bytes = 0;
+  for (const iovec& buffer : buffers) bytes += buffer.iov_len;
+  return bytes;
+}
+
 std::string SyscallLineOf(pid_t tid) {
   if (tid <= 0) return {};
   std::array<char, 64> path{};
@@ -92,11 +111,10 @@ std::string SyscallLineOf(pid_t tid) {
   return {line.data(), length > 0 ? static_cast<size_t>(length) : 0};
 }
 
-std::string AwaitSyscallLineOf(pid_t tid) {
-  constexpr int kAttempts = 100;
+std::string AwaitSyscallLineOf(pid_t tid, std::chrono::milliseconds wait_max) {
   constexpr std::chrono::microseconds kAgainAfter{200};
   std::string line = SyscallLineOf(tid);
-  for (int attempt = 1; attempt < kAttempts && line.starts_with("running"); ++attempt) {
+  for (auto left = wait_max / kAgainAfter; left > 0 && line.starts_with("running"); --left) {
     fiber::SleepFor(kAgainAfter);
     line = SyscallLineOf(tid);
   }

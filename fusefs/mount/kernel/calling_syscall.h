@@ -16,6 +16,7 @@
 
 #include <sys/types.h>
 
+#include <chrono>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -33,11 +34,15 @@ bool NamesSeek(std::string_view line);
 std::optional<int> FirstArgumentOf(std::string_view line);
 // The count of a write(2) or pwrite(2); nothing for other calls.
 std::optional<size_t> WriteBytesOf(std::string_view line);
+// The total length of a writev(2), from the memory of thread `tid`, whose line it is. Nothing for
+// other calls, or if that memory cannot be read.
+std::optional<size_t> WritevBytesOf(std::string_view line, pid_t tid);
 
 // The line of thread `tid`; empty if it cannot be read.
 std::string SyscallLineOf(pid_t tid);
 // The same, but gives a thread that has just sent its request some time to block.
-std::string AwaitSyscallLineOf(pid_t tid);
+std::string AwaitSyscallLineOf(pid_t tid,
+                               std::chrono::milliseconds wait_max = std::chrono::milliseconds(20));
 
 }  // namespace metaring::fusefs::mount
 

@@ -7,6 +7,7 @@
 #include <memory>
 #include <utility>
 
+#include "fusefs/meta/quota.h"
 #include "fusefs/vfs/operations/permission_rules.h"
 #include "kvnode/fiber/now.h"
 
@@ -211,8 +212,13 @@ std::optional<SecondPart> Content::SecondPartOf(const Request& request, const Ac
     return std::nullopt;
   const std::optional<size_t> total = parts_.kernel.WriteSize(request);
   if (total == bytes) return std::nullopt;
-  // FSYNC would flush a complete append, and its caller would repeat that after EINTR.
-  if (MustBeDurable(access) && !(total && IsFollowedByFsync(access))) return std::nullopt;
+  // An error of FSYNC fails the write, but leaves its buffered data to be stored later. So a
+  // durable append is buffered only if it is certain to go on, and likely to fit.
+  const bool may_buffer =
+      !MustBeDurable(access) ||
+      (total && IsFollowedByFsync(access) &&
+       parts_.context.quota->HasAmpleRoom(static_cast<int64_t>(std::min(*total, kAppendBytesMax))));
+  if (!may_buffer) return std::nullopt;
   return SecondPart{request.thread, total ? kCertainWaitMax : kUncertainWaitMax};
 }
 
