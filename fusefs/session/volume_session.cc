@@ -24,6 +24,16 @@ Status PutFreeing(client::Kv& kv, Bytes key, Bytes value) {
   return {};
 }
 
+// Other mounts delete the notes of an expired session, although its later removals rely on them.
+// The new notes name no session, so a sweep that is already running does not delete them.
+Status RewriteNotes(client::Kv& kv, const Epoch& epoch, std::vector<keys::Note>& written) {
+  for (const Ino home : epoch.homes()) {
+    written.push_back({SessionId{}, epoch.number(), home});
+    RETURN_IF_ERROR(PutFreeing(kv, keys::LeftoverNote(written.back()), {}));
+  }
+  return {};
+}
+
 }  // namespace
 
 VolumeSession::VolumeSession(const Context& ctx, OpenInodes& open, SessionOptions options)
@@ -375,16 +385,24 @@ Result<uint64_t> VolumeSession::Sweep(std::vector<keys::Note>& notes, int64_t de
 }
 
 Status VolumeSession::End() {
-  if (id_ == SessionId{}) return {};
+  // With a former session but no id, that one has expired and the next could not be started.
+  if (id_ == SessionId{} && former_.empty()) return {};
   RETURN_IF_ERROR(DropClaims({}));
-  RETURN_IF_ERROR(DeleteFormerSessions());
-  // This session may have expired unnoticed.
+  // This session may have expired unnoticed, so the look includes it.
   RETURN_IF_ERROR(ctx_.kv.Delete(keys::ExpiredSession(id_)));
-  ASSIGN_OR_RETURN(const auto notes, LoadNotes(ctx_));
-  RETURN_IF_ERROR(others_.Look(id_));
+  ASSIGN_OR_RETURN(auto notes, LoadNotes(ctx_));
+  RETURN_IF_ERROR(others_.Look(SessionId{}));
+  const bool is_live = others_.contains(id_);
+  const auto rewrite = [&](const std::shared_ptr<Epoch>& epoch, bool is_settled) {
+    const bool is_noted = !epoch || (is_live && (is_settled || epoch->session() == id_));
+    return is_noted ? Status{} : RewriteNotes(ctx_.kv, *epoch, notes);
+  };
+  RETURN_IF_ERROR(rewrite(ctx_.epochs->current(), false));
+  for (const Waiting& waiting : waiting_) RETURN_IF_ERROR(rewrite(waiting.epoch, waiting.settled));
+  RETURN_IF_ERROR(DeleteFormerSessions());
   // Another mount, or the next one, inherits what is not swept here.
   Status swept;
-  if (others_.empty() && !options_.reader_seed) {
+  if (others_.size() == (is_live ? 1 : 0) && !options_.reader_seed) {
     if (auto all = SweepNotes(ctx_, notes, Claims::kRespect); !all) swept = Fail(all.error());
   }
   RETURN_IF_ERROR(DeleteSession(ctx_.kv, std::exchange(id_, {})));

@@ -219,6 +219,20 @@ TEST_F(SessionTest, AMountThatWasFrozenPastItsLeaseGoesOn) {
   ExpectNothingLeft();
 }
 
+// The second removal relies on the note of the first, which the other mount has deleted.
+TEST_F(SessionTest, AMountThatEndsAfterAnUnnoticedExpiryLeavesNothing) {
+  fs_.MakeFile("a");
+  fs_.MakeFile("b");
+  ASSERT_OK(two_.Remove(kRootIno, "a"));
+  RenewAll(fs_, {&one_}, 5 + kEnough);
+  ASSERT_EQ(fs_.CountKeys(keys::LeftoverNotePrefix()), 0u);
+  ASSERT_OK(two_.Remove(kRootIno, "b"));
+  ASSERT_OK(two_.session().End());
+  RenewAll(fs_, {&one_}, kEnough);
+  EXPECT_EQ(Inodes(), 1u);
+  ExpectNothingLeft();
+}
+
 // `paused_` has an unlinked file and an unnamed one open, and its session has expired.
 class ExpiryTest : public SessionTest {
  protected:
