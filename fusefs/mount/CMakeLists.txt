@@ -17,6 +17,7 @@ metaring_library(metaring_fs_mount
           kernel/fuse_kernel.cc kernel/interrupts.cc kernel/kernel_io.cc kernel/lock_holders.cc
           kernel/open_descriptors.cc kernel/reply.cc kernel/request_loop.cc kernel/root_mapping.cc
           kernel/own_files.cc kernel/request_gate.cc kernel/ending_signals.cc
+          kernel/caller_memory.cc
   DEPS metaring_fs_vfs metaring_fs_rescue metaring_client metaring_client_config
        metaring_http metaring_metrics metaring_fiber metaring_base
        PkgConfig::FUSE3 PkgConfig::MOUNT nlohmann_json::nlohmann_json)

@@ -4,9 +4,11 @@
 
 import concurrent.futures
 import contextlib
+import ctypes
 import errno
 import fcntl
 import mmap
+import multiprocessing
 import os
 import signal
 import threading
@@ -37,6 +39,29 @@ def write_vector(descriptor, data):
 def append_to(path, data):
     with open(path, 'ab', 0) as file:
         file.write(data)
+
+
+def append_while_remapping(root, records):
+    """Each mmap holds the process's mmap lock until the mount has stored the page it replaces."""
+    map_fixed = 0x10
+    libc = ctypes.CDLL(None)
+    libc.mmap.restype = ctypes.c_void_p
+    libc.mmap.argtypes = [ctypes.c_void_p, ctypes.c_size_t, *[ctypes.c_int] * 3, ctypes.c_long]
+
+    def append():
+        with cached_appender(root / 'log') as log:
+            os.write(log, b'<')
+            for _ in range(records):
+                write_vector(log, b'a' * PAGE)
+    appender = threading.Thread(target=append)
+    with open(root / 'mapped', 'w+b') as file:
+        file.truncate(PAGE)
+        appender.start()
+        address = None
+        while appender.is_alive():
+            address = libc.mmap(address, PAGE, mmap.PROT_READ | mmap.PROT_WRITE,
+                                mmap.MAP_SHARED | (map_fixed if address else 0), file.fileno(), 0)
+            ctypes.memset(address, 1, 1)
 
 
 class SplitAppends(QuotaTest):
@@ -98,6 +123,19 @@ class SplitAppends(QuotaTest):
             self.assertEqual(refused.exception.errno, errno.ENOSPC)
             (root / 'filler').unlink()
         self.assertEqual(self.client.volume('small').stat('log').size, written)
+
+    def test_a_writev_does_not_deadlock_with_a_thread_that_replaces_a_mapping(self):
+        mount, records = self.mount_with('single', 'threads=1'), 300
+        program = multiprocessing.get_context('spawn').Process(
+            target=append_while_remapping, args=(mount.path, records))
+        program.start()
+        try:
+            wait_until(lambda: program.exitcode is not None, 'the program has ended')
+        finally:
+            if program.is_alive():
+                mount.process.kill()  # only that frees the program
+            program.join()
+        self.assertEqual(self.volume.read_bytes('log'), b'<' + b'a' * PAGE * records)
 
     def test_an_upgrade_of_the_mount_does_not_separate_the_parts(self):
         size, done = PAGE, threading.Event()

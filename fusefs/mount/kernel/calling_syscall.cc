@@ -9,13 +9,14 @@
 #include <unistd.h>
 
 #include <array>
-#include <bit>
 #include <charconv>
 #include <climits>
 #include <cstdio>
+#include <cstring>
 #include <optional>
 #include <vector>
 
+#include "fusefs/mount/kernel/caller_memory.h"
 #include "kvnode/fiber/fiber.h"
 
 namespace metaring::fusefs::mount {
@@ -90,10 +91,9 @@ std::optional<size_t> WritevBytesOf(std::string_view line, pid_t tid) {
   const auto count = NextArgument(line);
   if (!address || !count || *count <= 0 || *count > IOV_MAX) return std::nullopt;
   std::vector<iovec> buffers(static_cast<size_t>(*count));
-  const iovec here{buffers.data(), buffers.size() * sizeof(iovec)};
-  const iovec there{std::bit_cast<void*>(*address), here.iov_len};
-  if (::process_vm_readv(tid, &here, 1, &there, 1, 0) != static_cast<ssize_t>(here.iov_len))
-    return std::nullopt;
+  const auto memory = ReadCallerMemory(tid, *address, buffers.size() * sizeof(iovec));
+  if (!memory) return std::nullopt;
+  std::memcpy(buffers.data(), memory->data(), memory->size());
   size_t bytes = 0;
   for (const iovec& buffer : buffers) bytes += buffer.iov_len;
   return bytes;
