@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <chrono>
 #include <limits>
+#include <string_view>
 #include <thread>
 
 #include "fusefs/meta/batch.h"
@@ -29,6 +30,20 @@ auto Repeat(const std::atomic<bool>& stopped, const Request& request) -> decltyp
     std::this_thread::sleep_for(kSendPause);
   }
   return Fail(ErrorCode::kCancelled, "the import was stopped");
+}
+
+// Entries below a deferred directory have failed for lack of their parent. They follow it.
+void DeferDescendants(std::span<const ImportEntry> entries, std::span<ImportResult> results) {
+  std::set<std::string_view> deferred;
+  for (size_t i = 0; i < results.size(); ++i) {
+    const std::string_view path = entries[i].path;
+    const size_t slash = path.rfind('/');
+    if (results[i].outcome == ImportOutcome::kFailed && slash != std::string_view::npos &&
+        deferred.contains(path.substr(0, slash))) {
+      results[i] = {.outcome = ImportOutcome::kDeferred};
+    }
+    if (results[i].outcome == ImportOutcome::kDeferred) deferred.insert(path);
+  }
 }
 
 }  // namespace
@@ -144,6 +159,7 @@ Result<std::vector<ImportResult>> ImportSender::Call(std::span<const ImportEntry
 
 Result<std::vector<ImportResult>> ImportSender::CallAndCount(std::span<const ImportEntry> entries) {
   ASSIGN_OR_RETURN(std::vector<ImportResult> results, Call(entries));
+  DeferDescendants(entries, results);
   for (size_t i = 0; i < results.size(); ++i) {
     const ImportResult& result = results[i];
     if (result.outcome == ImportOutcome::kFailed && result.error->code == ErrorCode::kNoSpace) {

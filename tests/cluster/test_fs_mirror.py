@@ -119,7 +119,7 @@ class ByKvctl(FilesTest):
         dry = self.load(delete=delete, exclude=exclude, dry_run=True)
         real = self.load(delete=delete, exclude=exclude)
         after = self.inodes()
-        self.assertEqual((dry.errors, real.errors), (0, 0))
+        self.assertEqual((dry.errors, real.errors), (0, 0), dry.problems + real.problems)
         for name in ('created', 'updated', 'unchanged', 'deleted'):
             self.assertEqual(getattr(dry, name), getattr(real, name), f'{name} with seed {SEED}')
         if real.changes:  # kvctl only counts real ones
@@ -162,6 +162,15 @@ class ByKvctl(FilesTest):
             self.write(f'{link}/f')
             os.link(self.source / link / 'f', self.source / link / 'g')
         self.load_as_predicted()
+
+    def test_a_name_of_a_hard_link_becomes_a_tree(self):
+        self.write('a')
+        os.link(self.source / 'a', self.source / 'b')
+        self.load()
+        (self.source / 'b').unlink()
+        self.write('b/c/d/e')
+        self.load_as_predicted()
+        self.assertEqual(self.paths(), ['a', 'b', 'b/c', 'b/c/d', 'b/c/d/e'])
 
     def test_more_files_are_deleted_than_are_removed_at_once(self):
         self.write('d/kept.o', *(f'{folder}/{number}' for folder in '.d' for number in range(300)))
