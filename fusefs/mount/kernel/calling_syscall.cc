@@ -13,6 +13,7 @@
 #include <climits>
 #include <cstdio>
 #include <cstring>
+#include <limits>
 #include <optional>
 #include <vector>
 
@@ -89,10 +90,10 @@ std::optional<size_t> WritevBytesOf(std::string_view line, pid_t tid) {
   NextWord(line);  // the descriptor
   const auto address = NextArgument(line);
   const auto count = NextArgument(line);
-  if (!address || !count || *count <= 0 || *count > IOV_MAX) return std::nullopt;
+  if (tid <= 0 || !address || !count || *count <= 0 || *count > IOV_MAX) return std::nullopt;
   std::vector<iovec> buffers(static_cast<size_t>(*count));
   const auto memory = ReadCallerMemory(tid, *address, buffers.size() * sizeof(iovec));
-  if (!memory) return std::nullopt;
+  if (!memory) return std::numeric_limits<size_t>::max();
   std::memcpy(buffers.data(), memory->data(), memory->size());
   size_t bytes = 0;
   for (const iovec& buffer : buffers) bytes += buffer.iov_len;

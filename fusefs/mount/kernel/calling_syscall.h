@@ -35,7 +35,7 @@ std::optional<int> FirstArgumentOf(std::string_view line);
 // The count of a write(2) or pwrite(2); nothing for other calls.
 std::optional<size_t> WriteBytesOf(std::string_view line);
 // The total length of a writev(2), from the memory of thread `tid`, whose line it is. Nothing for
-// other calls, or if that memory cannot be read.
+// other calls. The largest size if that memory cannot be read in time: the call may then have any.
 std::optional<size_t> WritevBytesOf(std::string_view line, pid_t tid);
 
 // The line of thread `tid`; empty if it cannot be read.

@@ -53,7 +53,7 @@ class Kernel {
   virtual bool IsRenaming(const Request& request) const = 0;
   // Nothing if the caller cannot be inspected.
   virtual std::optional<bool> IsSeeking(const Request& request) const = 0;
-  // The size of its write, pwrite or writev. Nothing in other calls, or if it cannot be inspected.
+  // At least the size of its write, pwrite or writev. Nothing in other calls, or if it is hidden.
   virtual std::optional<size_t> WriteSize(const Request& request) const = 0;
   // Whether it belongs to a holder of one of these locks, or to a descendant. True if it cannot be
   // seen.

@@ -213,7 +213,7 @@ std::optional<SecondPart> Content::SecondPartOf(const Request& request, const Ac
   const std::optional<size_t> total = parts_.kernel.WriteSize(request);
   if (total == bytes) return std::nullopt;
   // An error of FSYNC fails the write, but leaves its buffered data to be stored later. So a
-  // durable append is buffered only if it is certain to go on, and likely to fit.
+  // durable append is buffered only if the caller shows that it may go on, and it is likely to fit.
   const bool may_buffer =
       !MustBeDurable(access) ||
       (total && IsFollowedByFsync(access) &&

@@ -2,11 +2,15 @@
 #include "fusefs/mount/kernel/calling_syscall.h"
 
 #include <fcntl.h>
+#include <fmt/format.h>
 #include <gtest/gtest.h>
 #include <sys/syscall.h>
+#include <sys/uio.h>
 #include <unistd.h>
 
+#include <array>
 #include <atomic>
+#include <limits>
 #include <string>
 #include <thread>
 
@@ -59,6 +63,19 @@ TEST(NamesRename, OnlyTheVariantsOfRenameDo) {
   EXPECT_FALSE(NamesRename(Line(SYS_linkat, "0x0")));
   EXPECT_FALSE(NamesRename("running\n"));
   EXPECT_FALSE(NamesRename(""));
+}
+
+TEST(WritevBytesOf, AddsUpTheBuffers) {
+  const std::array<iovec, 2> buffers{{{nullptr, 100}, {nullptr, 4000}}};
+  const std::string arguments = fmt::format("0x3 {} 0x2", fmt::ptr(buffers.data()));
+  EXPECT_EQ(WritevBytesOf(Line(SYS_writev, arguments), ::gettid()), 4100U);
+  EXPECT_EQ(WritevBytesOf(Line(SYS_readv, arguments), ::gettid()), std::nullopt);
+}
+
+// Without a size, the mount would store the first part of a synchronous append alone.
+TEST(WritevBytesOf, IsTheMaximumIfTheLengthsCannotBeRead) {
+  EXPECT_EQ(WritevBytesOf(Line(SYS_writev, "0x3 0x10 0x2"), ::gettid()),
+            std::numeric_limits<size_t>::max());
 }
 
 TEST(SyscallLineOf, IsEmptyWithoutSuchAThread) {
