@@ -10,6 +10,7 @@
 
 #include <array>
 #include <charconv>
+#include <chrono>
 #include <climits>
 #include <cstdio>
 #include <cstring>
@@ -112,10 +113,11 @@ std::string SyscallLineOf(pid_t tid) {
   return {line.data(), length > 0 ? static_cast<size_t>(length) : 0};
 }
 
-std::string AwaitSyscallLineOf(pid_t tid, std::chrono::milliseconds wait_max) {
+std::string AwaitSyscallLineOf(pid_t tid) {
+  constexpr std::chrono::seconds kWaitMax{2};
   constexpr std::chrono::microseconds kAgainAfter{200};
   std::string line = SyscallLineOf(tid);
-  for (auto left = wait_max / kAgainAfter; left > 0 && line.starts_with("running"); --left) {
+  for (auto left = kWaitMax / kAgainAfter; left > 0 && line.starts_with("running"); --left) {
     fiber::SleepFor(kAgainAfter);
     line = SyscallLineOf(tid);
   }

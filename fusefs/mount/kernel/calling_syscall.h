@@ -16,7 +16,6 @@
 
 #include <sys/types.h>
 
-#include <chrono>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -40,9 +39,9 @@ std::optional<size_t> WritevBytesOf(std::string_view line, pid_t tid);
 
 // The line of thread `tid`; empty if it cannot be read.
 std::string SyscallLineOf(pid_t tid);
-// The same, but gives a thread that has just sent its request some time to block.
-std::string AwaitSyscallLineOf(pid_t tid,
-                               std::chrono::milliseconds wait_max = std::chrono::milliseconds(20));
+// The same for a thread that has sent a synchronous request. It blocks as soon as it gets a
+// processor, and this waits up to two seconds for that.
+std::string AwaitSyscallLineOf(pid_t tid);
 
 }  // namespace metaring::fusefs::mount
 

@@ -70,8 +70,7 @@ std::optional<bool> FuseKernel::IsSeeking(const vfs::Request& request) const {
 std::optional<size_t> FuseKernel::WriteSize(const vfs::Request& request) const {
   if (!ProcUsesOwnPids()) return std::nullopt;
   const auto thread = static_cast<pid_t>(request.thread);
-  // A cached write is synchronous, so its thread blocks as soon as it gets a processor.
-  const std::string line = AwaitSyscallLineOf(thread, std::chrono::seconds(2));
+  const std::string line = AwaitSyscallLineOf(thread);
   const std::optional<size_t> bytes = WriteBytesOf(line);
   return bytes ? bytes : WritevBytesOf(line, thread);
 }

@@ -5,6 +5,7 @@
 #include "fusefs/vfs/operations/names.h"
 
 #include <algorithm>
+#include <chrono>
 #include <span>
 #include <utility>
 
@@ -49,22 +50,40 @@ void Names::NoteDirectoryFound(const Request& request, const Node& directory) {
   if (!known) return;
   if (known->place == directory.place) {
     if (const auto old_name = TakeOldName(request, known->ino))
-      DropEntry(*old_name, Invalidator::kWaitMax);
+      parts_.invalidator.Await(QueueDrop(*old_name), Invalidator::kWaitMax);
     return;
   }
   parts_.inodes.MoveFrom(known->ino, known->place, directory.place);
   if (known->place.name.empty()) return;
-  // If the rename holds the old parent's lock, this takes effect before the kernel's retry.
-  if (parts_.kernel.IsRenaming(request)) return DropEntry(known->place, kRenameWaitMax);
+  Invalidator::Ticket drop;
+  if (parts_.kernel.IsRenaming(request)) {
+    drop = QueueDrop(known->place);
+    // The rename may hold the old parent's lock, which the drop needs.
+    if (parts_.invalidator.Await(drop, kRenameWaitMax)) return;
+  }
   if (known->place.parent == directory.place.parent) return;
   const MutexLock lock(mutex_);
   if (moves_.size() >= kMovesMax) moves_.clear();
-  moves_[known->ino] = {known->place, request.thread};
+  if (late_drops_.size() >= kMovesMax) late_drops_.clear();
+  if (drop) {
+    late_drops_[request.thread] = std::move(drop);
+  } else {
+    moves_[known->ino] = {known->place, request.thread};
+  }
 }
 
-void Names::DropEntry(const Place& name, std::chrono::nanoseconds timeout) {
-  const auto drop = [this, name] { parts_.kernel.DropEntry(name); };
-  parts_.invalidator.Await(parts_.invalidator.Queue(drop), timeout);
+Invalidator::Ticket Names::QueueDrop(const Place& name) {
+  return parts_.invalidator.Queue([this, name] { parts_.kernel.DropEntry(name); });
+}
+
+// The retry of a rename looks up its parent directories again before it locks them.
+void Names::AwaitLateDrop(const Request& request) {
+  Invalidator::Ticket drop;
+  {
+    const MutexLock lock(mutex_);
+    if (auto found = late_drops_.extract(request.thread)) drop = std::move(found.mapped());
+  }
+  parts_.invalidator.Await(drop, Invalidator::kWaitMax);
 }
 
 // Dropping the entry of an inode that is in use would detach the mounts below it.
@@ -88,6 +107,7 @@ std::optional<Place> Names::TakeOldName(const Request& request, Ino directory) {
 Result<EntryReply> Names::Lookup(const Request& request, Ino parent, const std::string& name) {
   // An NFS file handle names a node id.
   if (name == ".") RETURN_IF_ERROR(CheckNotRetired(parts_, request, parent));
+  if (parts_.options.shared) AwaitLateDrop(request);
   const FlushMark mark = parts_.attributes.Mark();
   Result<Node> node = Find(parent, name);
   const Place place = name == "." || name == ".." ? Place{} : Place{parent, name};

@@ -4,7 +4,6 @@
 #ifndef METARING_FUSEFS_VFS_OPERATIONS_NAMES_H_
 #define METARING_FUSEFS_VFS_OPERATIONS_NAMES_H_
 
-#include <chrono>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -62,7 +61,8 @@ class Names {
 
   Result<Node> Find(Ino parent, std::string_view name);
   void NoteDirectoryFound(const Request& request, const Node& directory);
-  void DropEntry(const Place& name, std::chrono::nanoseconds timeout);
+  Invalidator::Ticket QueueDrop(const Place& name);
+  void AwaitLateDrop(const Request& request);
   // For the second lookup of `directory` by that thread, if the name is of no other known inode.
   std::optional<Place> TakeOldName(const Request& request, Ino directory);
   Result<Node> LinkRecord(Ino ino, LinkRequest link);
@@ -75,6 +75,8 @@ class Names {
 
   Mutex mutex_;  // innermost
   std::unordered_map<Ino, Move> moves_ GUARDED_BY(mutex_);
+  // By renaming thread: the drop of an old entry that had not ended when its lookup was answered.
+  std::unordered_map<decltype(Request::thread), Invalidator::Ticket> late_drops_ GUARDED_BY(mutex_);
 };
 
 }  // namespace metaring::fusefs::vfs

@@ -10,7 +10,7 @@
 
 namespace metaring::fusefs::vfs {
 
-// Thread-safe. Set `told` before the first notification.
+// Thread-safe. Set the data members before the first request.
 class TestKernel final : public Kernel {
  public:
   bool expires_entries() const override { return true; }
@@ -19,7 +19,7 @@ class TestKernel final : public Kernel {
   std::optional<bool> IsInGroup(const Request&, uint32_t) const override { return std::nullopt; }
   bool HasCapability(const Request&, int, const Inode&) const override { return false; }
   bool CallsThroughDescriptor(const Request&) const override { return false; }
-  bool IsRenaming(const Request&) const override { return false; }
+  bool IsRenaming(const Request&) const override { return is_renaming; }
   std::optional<bool> IsSeeking(const Request&) const override { return false; }
   std::optional<size_t> WriteSize(const Request&) const override { return {}; }
   bool MayWorkUnderAny(const Request&, std::span<const LockHolder>) const override { return false; }
@@ -33,9 +33,11 @@ class TestKernel final : public Kernel {
   void DropPages(Ino ino, int64_t, int64_t) override { told(ino, Stale::kContent); }
   void RaiseSize(Ino, int64_t) override {}
   void ExpireEntry(const Place&) override {}
-  void DropEntry(const Place&) override {}
+  void DropEntry(const Place& name) override { entry_dropped(name); }
 
   std::function<void(Ino, Stale)> told = [](Ino, Stale) {};
+  std::function<void(const Place&)> entry_dropped = [](const Place&) {};
+  bool is_renaming = false;
 };
 
 }  // namespace metaring::fusefs::vfs

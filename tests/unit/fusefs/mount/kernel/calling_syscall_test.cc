@@ -10,6 +10,7 @@
 
 #include <array>
 #include <atomic>
+#include <chrono>
 #include <limits>
 #include <string>
 #include <thread>
@@ -101,6 +102,26 @@ TEST(SyscallLineOf, AThreadIdNamesThatThreadsCall) {
   reader.join();
   ::close(pipe_fds[0]);
   ::close(pipe_fds[1]);
+}
+
+// A thread that waits for a processor looks the same as this one, which is still computing.
+TEST(AwaitSyscallLineOf, WaitsForAThreadThatBlocksLate) {
+  std::array<int, 2> ends{};
+  ASSERT_EQ(::pipe(ends.data()), 0);
+  std::atomic<pid_t> tid{0};
+  std::thread reader([&] {
+    const auto busy_until = std::chrono::steady_clock::now() + std::chrono::milliseconds(200);
+    tid = ::gettid();
+    while (std::chrono::steady_clock::now() < busy_until) std::this_thread::yield();
+    char byte = 0;
+    EXPECT_EQ(::read(ends[0], &byte, 1), 1);
+  });
+  while (tid == 0) std::this_thread::yield();
+  const std::string line = AwaitSyscallLineOf(tid);
+  EXPECT_FALSE(line.starts_with("running")) << line;
+  EXPECT_EQ(::write(ends[1], "x", 1), 1);
+  reader.join();
+  for (const int end : ends) ::close(end);
 }
 
 }  // namespace
