@@ -40,7 +40,7 @@ std::optional<size_t> WritevBytesOf(std::string_view line, pid_t tid);
 // The line of thread `tid`; empty if it cannot be read.
 std::string SyscallLineOf(pid_t tid);
 // The same for a thread that has sent a synchronous request. It blocks as soon as it gets a
-// processor, and this waits up to two seconds for that.
+// processor, and this waits about two seconds for that.
 std::string AwaitSyscallLineOf(pid_t tid);
 
 }  // namespace metaring::fusefs::mount

@@ -57,7 +57,7 @@ bool FuseKernel::CallsThroughDescriptor(const vfs::Request& request) const {
 }
 
 bool FuseKernel::IsRenaming(const vfs::Request& request) const {
-  return NamesRename(AwaitSyscallLineOf(static_cast<pid_t>(request.thread)));
+  return ProcUsesOwnPids() && NamesRename(AwaitSyscallLineOf(static_cast<pid_t>(request.thread)));
 }
 
 std::optional<bool> FuseKernel::IsSeeking(const vfs::Request& request) const {

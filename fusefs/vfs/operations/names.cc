@@ -66,7 +66,7 @@ void Names::NoteDirectoryFound(const Request& request, const Node& directory) {
   if (moves_.size() >= kMovesMax) moves_.clear();
   if (late_drops_.size() >= kMovesMax) late_drops_.clear();
   if (drop) {
-    late_drops_[request.thread] = std::move(drop);
+    late_drops_[request.thread] = {std::move(drop), known->place.parent, directory.place.parent};
   } else {
     moves_[known->ino] = {known->place, request.thread};
   }
@@ -76,12 +76,17 @@ Invalidator::Ticket Names::QueueDrop(const Place& name) {
   return parts_.invalidator.Queue([this, name] { parts_.kernel.DropEntry(name); });
 }
 
-// The retry of a rename looks up its parent directories again before it locks them.
-void Names::AwaitLateDrop(const Request& request) {
+// The retry of a rename looks up the path to its two directories again before it locks them. A
+// lookup inside one of them may hold those locks, so it must not wait.
+void Names::AwaitLateDrop(const Request& request, Ino parent) {
   Invalidator::Ticket drop;
   {
     const MutexLock lock(mutex_);
-    if (auto found = late_drops_.extract(request.thread)) drop = std::move(found.mapped());
+    const auto late = late_drops_.find(request.thread);
+    if (late == late_drops_.end()) return;
+    if (parent == late->second.old_parent || parent == late->second.new_parent) return;
+    drop = std::move(late->second.drop);
+    late_drops_.erase(late);
   }
   parts_.invalidator.Await(drop, Invalidator::kWaitMax);
 }
@@ -107,7 +112,7 @@ std::optional<Place> Names::TakeOldName(const Request& request, Ino directory) {
 Result<EntryReply> Names::Lookup(const Request& request, Ino parent, const std::string& name) {
   // An NFS file handle names a node id.
   if (name == ".") RETURN_IF_ERROR(CheckNotRetired(parts_, request, parent));
-  if (parts_.options.shared) AwaitLateDrop(request);
+  if (parts_.options.shared) AwaitLateDrop(request, parent);
   const FlushMark mark = parts_.attributes.Mark();
   Result<Node> node = Find(parent, name);
   const Place place = name == "." || name == ".." ? Place{} : Place{parent, name};

@@ -58,11 +58,17 @@ class Names {
     Place old_name;
     decltype(Request::thread) thread = 0;
   };
+  // The drop of such a directory's old entry, which had not ended when a rename's lookup did.
+  struct LateDrop {
+    Invalidator::Ticket drop;
+    Ino old_parent;
+    Ino new_parent;
+  };
 
   Result<Node> Find(Ino parent, std::string_view name);
   void NoteDirectoryFound(const Request& request, const Node& directory);
   Invalidator::Ticket QueueDrop(const Place& name);
-  void AwaitLateDrop(const Request& request);
+  void AwaitLateDrop(const Request& request, Ino parent);
   // For the second lookup of `directory` by that thread, if the name is of no other known inode.
   std::optional<Place> TakeOldName(const Request& request, Ino directory);
   Result<Node> LinkRecord(Ino ino, LinkRequest link);
@@ -75,8 +81,7 @@ class Names {
 
   Mutex mutex_;  // innermost
   std::unordered_map<Ino, Move> moves_ GUARDED_BY(mutex_);
-  // By renaming thread: the drop of an old entry that had not ended when its lookup was answered.
-  std::unordered_map<decltype(Request::thread), Invalidator::Ticket> late_drops_ GUARDED_BY(mutex_);
+  std::unordered_map<decltype(Request::thread), LateDrop> late_drops_ GUARDED_BY(mutex_);
 };
 
 }  // namespace metaring::fusefs::vfs

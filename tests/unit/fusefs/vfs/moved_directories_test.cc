@@ -71,5 +71,15 @@ TEST_F(MovedDirectory, TheRetryOfARenameWaitsUntilTheOldEntryIsDropped) {
   EXPECT_TRUE(is_dropped_);
 }
 
+// A lookup that waited would use up the one wait, and hold the lock that the drop needs meanwhile.
+TEST_F(MovedDirectory, LookupsInTheDirectoriesThatARenameLocksDoNotWait) {
+  EXPECT_OK(core_.names().Lookup(kRenamer, new_, "d"));
+  EXPECT_CODE(core_.names().Lookup(kRenamer, old_, "target"), ErrorCode::kNotFound);
+  EXPECT_OK(core_.names().Lookup(kRenamer, new_, "d"));
+  parent_unlocked_.count_down();
+  EXPECT_OK(core_.names().Lookup(kRenamer, kRootIno, "new"));
+  EXPECT_TRUE(is_dropped_);
+}
+
 }  // namespace
 }  // namespace metaring::fusefs::vfs
