@@ -5,10 +5,8 @@ METARING_PREVIOUS_FUSEFS names the fusefs of the previous release. Without it, a
 delegation=off stands in for one: it takes no leases either.
 """
 
-import contextlib
 import errno
 import functools
-import itertools
 import mmap
 import os
 import shutil
@@ -26,8 +24,6 @@ import metaring  # cluster_harness has put it on the path
 
 APPEND = os.O_WRONLY | os.O_APPEND
 SHORT_LEASE = 'lease=4'
-# Without it, as in user-mode-linux, a mount cannot tell the lookups of a rename from others.
-SHOWS_SYSCALLS = os.path.exists('/proc/self/syscall')
 
 
 def opened(path, flags):
@@ -94,33 +90,12 @@ class TwoMounts(Sharing):
             self.growth_beside_other_threads, self.seeks_to_the_current_end,
             self.own_writes_beside_readers)
 
-    def test_names_that_another_mount_has_replaced_or_moved(self):
+    def test_names_that_another_mount_has_replaced(self):
         for mode in ('', 'writeback'):
             one, two = (self.sharing(name + mode, mode, volume='vol' + mode)
                         for name in ('one', 'two'))
             with self.subTest(mode=mode):
-                self.run_cases(one, two, self.replaced_symlink_is_never_missing,
-                               self.moved_directory_is_renamed)
-
-    def test_a_moved_directory_is_found_while_an_unrelated_rename_waits(self):
-        one, two, slow = (self.sharing(name) for name in ('one', 'two', 'slow'))
-        for path in ('top/old/moved', 'from', 'to'):
-            (two.path / path).mkdir(parents=True)
-        for path in ('top/old/moved/f', 'from/f'):
-            (two.path / path).write_bytes(b'content')
-        warm(one.path / 'top/old/moved/f', slow.path / 'from/f')
-        renamer = Locker(self, one.path, 'os.O_RDONLY')
-        os.rename(two.path / 'top/old/moved', two.path / 'top/moved')
-        slow.pause()
-        try:
-            renamer.begin('os.rename(path + "/from/f", path + "/to/f")')
-            renamer.has_answered(1)  # it holds the kernel's rename lock until `slow` answers
-            self.assertEqual(os.listdir(one.path / 'top/moved'), ['f'])
-        finally:
-            slow.resume()
-            answer = renamer.answer()
-            renamer.kill()
-        self.assertIsNone(answer)
+                self.run_cases(one, two, self.replaced_symlink_is_never_missing)
 
     def test_long_timeouts_stay_within_the_lease(self):
         options = 'attr_timeout=600,entry_timeout=600,negative_timeout=600'
@@ -318,30 +293,6 @@ class TwoMounts(Sharing):
                 reader.end()
         for reader in readers:
             reader.join()
-
-    def moved_directory_is_renamed(self, a, b):
-        """Inside a rename, the kernel cannot move its entry of a directory to a new parent. The
-        mount drops the old entry, which is impossible only while a process holds it."""
-        for is_open, (target, error) in itertools.product(
-                (False, True), (('a', errno.ENOTEMPTY), ('c/d', None), ('b/a', None))):
-            name = f'{is_open}-{target[0]}'
-            here, there = a / name, b / name
-            for path in ('a', 'b/a', 'c'):
-                (here / path).mkdir(parents=True)
-            (here / 'b/a/f').write_bytes(b'content')
-            warm(there / 'b/a/f', there / 'a/f', there / 'c/f')
-            with self.subTest(name), contextlib.ExitStack() as stack:
-                if is_open:
-                    stack.callback(os.close, os.open(there / 'b/a', os.O_DIRECTORY))
-                os.rename(here / 'b/a', here / 'a/b')
-                found = errno_of(os.rename, there / 'a/b', there / target)
-                if (is_open or not SHOWS_SYSCALLS) and found == errno.ESTALE:
-                    os.stat(there / 'a/b')
-                    found = errno_of(os.rename, there / 'a/b', there / target)
-                self.assertEqual(found, error)
-                for top in (here, there):
-                    self.assertEqual(list(top.glob('*/*/f')),
-                                     [top / ('a/b' if error else target) / 'f'])
 
     def mapping_is_refreshed(self, a, b):
         (a / 'f').write_bytes(b'before')

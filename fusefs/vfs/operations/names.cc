@@ -16,6 +16,7 @@ namespace {
 
 constexpr Cookie kAfterDot = 1;
 constexpr Cookie kAfterDotDot = 2;
+constexpr size_t kMovesMax = 1024;
 
 EntryReply BareEntry(Ino ino, uint32_t type) {
   EntryReply entry;
@@ -41,35 +42,43 @@ Result<Node> Names::Find(Ino parent, std::string_view name) {
 }
 
 // The kernel moves its entry of a directory that another client has moved, but it needs the rename
-// lock for that (__d_unalias in fs/dcache.c). While any rename holds that lock, it fails with
-// ESTALE and retries once. The retry succeeds if the old entry is gone.
-void Names::NoteDirectoryFound(const Request& request, const Node& directory) {
+// lock to change the parent (__d_unalias in fs/dcache.c). While any rename holds that lock, it
+// fails with ESTALE and retries once. The retry succeeds if the old entry is gone.
+void Names::NoteDirectoryFound(const Request& request, Ino parent, const Node& directory) {
   constexpr std::chrono::milliseconds kRenameWaitMax{20};
-  constexpr size_t kMovesMax = 1024;
-  const auto known = parts_.inodes.Find(directory.inode.ino);
-  if (!known) return;
-  if (known->place == directory.place) {
-    if (const auto old_name = TakeOldName(request, known->ino))
-      parts_.invalidator.Await(QueueDrop(*old_name), Invalidator::kWaitMax);
-    return;
-  }
+  const Ino ino = directory.inode.ino;
+  const std::optional<Place> old_name = UpdatePlace(parent, directory);
+  if (!old_name) return DropBeforeRetry(request, parent, ino);
+  if (!parts_.kernel.IsRenaming(request)) return NoteMove(ino, {*old_name, request.thread});
+  if (!IsOutdated(*old_name)) return;
+  Invalidator::Ticket drop = QueueDrop(*old_name);
+  // The rename may hold the old parent's lock, which the drop needs.
+  if (parts_.invalidator.Await(drop, kRenameWaitMax)) return;
+  const MutexLock lock(mutex_);
+  if (late_drops_.size() >= kMovesMax) late_drops_.clear();
+  late_drops_[request.thread] = {std::move(drop), old_name->parent, parent};
+}
+
+std::optional<Place> Names::UpdatePlace(Ino parent, const Node& directory) {
+  auto known = parts_.inodes.Find(directory.inode.ino);
+  if (!known || known->place == directory.place) return std::nullopt;
   parts_.inodes.MoveFrom(known->ino, known->place, directory.place);
-  if (known->place.name.empty()) return;
-  Invalidator::Ticket drop;
-  if (parts_.kernel.IsRenaming(request)) {
-    drop = QueueDrop(known->place);
-    // The rename may hold the old parent's lock, which the drop needs.
-    if (parts_.invalidator.Await(drop, kRenameWaitMax)) return;
-  }
-  if (known->place.parent == directory.place.parent) return;
+  if (known->place.name.empty() || known->place.parent == parent) return std::nullopt;
+  return std::move(known->place);
+}
+
+void Names::NoteMove(Ino directory, Move move) {
   const MutexLock lock(mutex_);
   if (moves_.size() >= kMovesMax) moves_.clear();
-  if (late_drops_.size() >= kMovesMax) late_drops_.clear();
-  if (drop) {
-    late_drops_[request.thread] = {std::move(drop), known->place.parent, directory.place.parent};
-  } else {
-    moves_[known->ino] = {known->place, request.thread};
-  }
+  moves_[directory] = std::move(move);
+}
+
+// Dropping a valid entry would break getcwd in it and detach the mounts below it.
+bool Names::IsOutdated(const Place& name) {
+  const Result<Node> successor = Find(name.parent, name.name);
+  if (!successor) return successor.error().code == ErrorCode::kNotFound;
+  const auto known = parts_.inodes.Find(successor->inode.ino);
+  return !known || (known->directory && known->place != name);
 }
 
 Invalidator::Ticket Names::QueueDrop(const Place& name) {
@@ -91,22 +100,19 @@ void Names::AwaitLateDrop(const Request& request, Ino parent) {
   parts_.invalidator.Await(drop, Invalidator::kWaitMax);
 }
 
-// Dropping the entry of an inode that is in use would detach the mounts below it.
-std::optional<Place> Names::TakeOldName(const Request& request, Ino directory) {
+void Names::DropBeforeRetry(const Request& request, Ino parent, Ino directory) {
   Place name;
   {
     const MutexLock lock(mutex_);
     const auto move = moves_.find(directory);
-    if (move == moves_.end() || move->second.thread != request.thread) return std::nullopt;
+    if (move == moves_.end()) return;
+    if (move->second.thread && move->second.thread != request.thread) return;
     name = std::move(move->second.old_name);
     moves_.erase(move);
   }
-  // A rename may hold the old parent's lock, and may be about to use the name.
-  if (parts_.kernel.IsRenaming(request)) return std::nullopt;
-  const Result<Node> successor = Find(name.parent, name.name);
-  const bool is_unused = successor ? !parts_.inodes.Find(successor->inode.ino)
-                                   : successor.error().code == ErrorCode::kNotFound;
-  return is_unused ? std::optional(std::move(name)) : std::nullopt;
+  // The drop needs the old parent's lock. A rename may hold it, and may be about to use the name.
+  if (name.parent == parent || parts_.kernel.IsRenaming(request)) return;
+  if (IsOutdated(name)) parts_.invalidator.Await(QueueDrop(name), Invalidator::kWaitMax);
 }
 
 Result<EntryReply> Names::Lookup(const Request& request, Ino parent, const std::string& name) {
@@ -117,7 +123,7 @@ Result<EntryReply> Names::Lookup(const Request& request, Ino parent, const std::
   Result<Node> node = Find(parent, name);
   const Place place = name == "." || name == ".." ? Place{} : Place{parent, name};
   if (node && parts_.options.shared && node->inode.IsDirectory() && !place.own()) {
-    NoteDirectoryFound(request, *node);
+    NoteDirectoryFound(request, parent, *node);
   }
   if (node) return parts_.coherence.GiveEntry(request, *node, mark, place);
   parts_.retries.NoteFailedLookup(request.thread);
@@ -217,6 +223,11 @@ void Names::AddDots(Ino directory, Cookie after, Listing& listing) {
 void Names::AddEntry(const Request& request, Ino directory, const DirectoryEntry& entry,
                      FlushMark mark, Listing& listing) {
   if (listing.has_attributes() && entry.node) {
+    // A listing moves the kernel's entry like a lookup, but a failure is left to the next lookup.
+    if (parts_.options.shared && entry.node->inode.IsDirectory()) {
+      if (auto old_name = UpdatePlace(directory, *entry.node))
+        NoteMove(entry.ino, {std::move(*old_name), std::nullopt});
+    }
     const auto full =
         parts_.coherence.GiveEntry(request, *entry.node, mark, {directory, entry.name});
     if (full) return listing.Add(entry.name, *full, true, entry.cookie);

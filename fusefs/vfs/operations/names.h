@@ -53,10 +53,10 @@ class Names {
   Status SyncDirectory(Ino ino) { return parts_.unflushed.FsyncDirectory(ino); }
 
  private:
-  // A directory that a thread's lookup has found under another parent.
+  // A directory that a lookup or listing has found under another parent.
   struct Move {
     Place old_name;
-    decltype(Request::thread) thread = 0;
+    std::optional<decltype(Request::thread)> thread;  // of the lookup
   };
   // The drop of such a directory's old entry, which had not ended when a rename's lookup did.
   struct LateDrop {
@@ -66,11 +66,16 @@ class Names {
   };
 
   Result<Node> Find(Ino parent, std::string_view name);
-  void NoteDirectoryFound(const Request& request, const Node& directory);
+  void NoteDirectoryFound(const Request& request, Ino parent, const Node& directory);
+  // For a directory found in `parent`. Returns its old name if that was under another parent.
+  std::optional<Place> UpdatePlace(Ino parent, const Node& directory);
+  void NoteMove(Ino directory, Move move);
+  // False if the kernel may have an entry for the inode that has this name now.
+  bool IsOutdated(const Place& name);
   Invalidator::Ticket QueueDrop(const Place& name);
   void AwaitLateDrop(const Request& request, Ino parent);
-  // For the second lookup of `directory` by that thread, if the name is of no other known inode.
-  std::optional<Place> TakeOldName(const Request& request, Ino directory);
+  // Drops the old entry of a moved directory if the kernel may have failed to move it.
+  void DropBeforeRetry(const Request& request, Ino parent, Ino directory);
   Result<Node> LinkRecord(Ino ino, LinkRequest link);
   Ino ParentOf(Ino directory);
   void AddDots(Ino directory, Cookie after, Listing& listing);

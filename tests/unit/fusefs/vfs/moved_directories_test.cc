@@ -9,6 +9,7 @@
 #include <thread>
 
 #include "fusefs/mount/kernel/thread_scheduler.h"
+#include "fusefs/ops/stored.h"
 #include "fusefs/vfs/filesystem.h"
 #include "tests/unit/fusefs/ops/expect.h"
 #include "tests/unit/fusefs/ops/test_volume.h"
@@ -77,6 +78,39 @@ TEST_F(MovedDirectory, LookupsInTheDirectoriesThatARenameLocksDoNotWait) {
   EXPECT_CODE(core_.names().Lookup(kRenamer, old_, "target"), ErrorCode::kNotFound);
   EXPECT_OK(core_.names().Lookup(kRenamer, new_, "d"));
   parent_unlocked_.count_down();
+  EXPECT_OK(core_.names().Lookup(kRenamer, kRootIno, "new"));
+  EXPECT_TRUE(is_dropped_);
+}
+
+// The lookup reads the entry, and then the record of a directory that has meanwhile moved on.
+TEST_F(MovedDirectory, TheLockedDirectoriesAreThoseThatTheRenameLooksIn) {
+  const Ino third = volume_.MakeDirectory("third").inode.ino;
+  const Bytes key = EntryKey(volume_.ctx(), new_, "d");
+  const Bytes entry = volume_.kv().Get(key).value().value().value;
+  ASSERT_OK(Rename(volume_.ctx(), MoveOf({new_, "d"}, {third, "d"})));
+  ASSERT_OK(volume_.kv().Put(key, entry));
+  EXPECT_OK(core_.names().Lookup(kRenamer, new_, "d"));
+  EXPECT_OK(volume_.kv().Delete(key));
+  EXPECT_CODE(core_.names().Lookup(kRenamer, new_, "target"), ErrorCode::kNotFound);
+  parent_unlocked_.count_down();
+  EXPECT_OK(core_.names().Lookup(kRenamer, kRootIno, "new"));
+  EXPECT_TRUE(is_dropped_);
+}
+
+TEST_F(MovedDirectory, TheOldEntryIsDroppedIfItsParentIsGone) {
+  ASSERT_OK(Rename(volume_.ctx(), MoveOf({kRootIno, "new"}, {kRootIno, "old"})));
+  parent_unlocked_.count_down();
+  EXPECT_OK(core_.names().Lookup(kRenamer, new_, "d"));
+  EXPECT_OK(core_.names().Lookup(kRenamer, kRootIno, "old"));
+  EXPECT_TRUE(is_dropped_);
+}
+
+TEST_F(MovedDirectory, TheOldEntryIsDroppedIfItsSuccessorIsKnownUnderAnotherName) {
+  volume_.MakeDirectory("next");
+  ASSERT_OK(core_.names().Lookup({}, kRootIno, "next"));
+  ASSERT_OK(Rename(volume_.ctx(), MoveOf({kRootIno, "next"}, {old_, "d"})));
+  parent_unlocked_.count_down();
+  EXPECT_OK(core_.names().Lookup(kRenamer, new_, "d"));
   EXPECT_OK(core_.names().Lookup(kRenamer, kRootIno, "new"));
   EXPECT_TRUE(is_dropped_);
 }
