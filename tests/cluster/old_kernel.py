@@ -25,7 +25,7 @@ SECONDS_MAX = 3500
 HERE = pathlib.Path(__file__).resolve()
 # Files test_mount_NAME.py, with their cases if not all. System calls are slow in the guest.
 TESTS = {
-    'coherence': [], 'model': [], 'size_races': [], 'extras': [], 'locks': [],
+    'coherence': [], 'moves': [], 'model': [], 'size_races': [], 'extras': [], 'locks': [],
     'upgrade': [], 'restart': [],
     'growth': [], 'readonly': [], 'rescue': ['-k', 'mapped_pages'],
     'mapped_losses': ['-k', 'MappedLosses.'], 'lock_holders': ['-k', 'whose_child'],
