@@ -73,6 +73,24 @@ def wait_until(condition, what):
         time.sleep(POLL_SECONDS)
 
 
+def run_unmount(*command, status=0):
+    """Like `run`, but repeats the command while the mount is busy. Another test's `kvctl doctor`
+    probes every mount of the machine, and keeps each busy until it has answered."""
+    done = None
+
+    def was_idle():
+        nonlocal done
+        done = subprocess.run([str(word) for word in command], text=True, stdin=subprocess.DEVNULL,
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False,
+                              timeout=COMMAND_SECONDS)
+        return not (done.returncode and re.search('target is busy|resource busy', done.stdout))
+
+    wait_until(was_idle, f'nobody uses {command[-1]}')
+    if done.returncode != status:
+        raise AssertionError(f'{" ".join(done.args)} ended with {done.returncode}:\n{done.stdout}')
+    return done.stdout
+
+
 def unless(error, action):
     """What `action`, which has little time, comes to when that is not `error`, as it may be on a
     busy machine: then it is done again."""
@@ -187,20 +205,12 @@ class Mount:
     def _started(self):
         return self.process.poll() is not None or is_mountpoint(self.path)
 
-    def _unmount(self):
-        """False: somebody uses it, as who looks at all mounts of the machine does for a moment."""
-        command = ['umount'] if IS_ROOT else ['fusermount3', '-u']
-        done = subprocess.run([*command, self.path], capture_output=True, text=True, check=False)
-        if done.returncode and 'busy' not in done.stderr:
-            raise AssertionError(f'{self.path} is not unmounted: {done.stderr}')
-        return done.returncode == 0
-
     def end(self, how=None):
         """Ends the mount by `how`, by default umount or fusermount3; fusefs must end well."""
         if how:
             how(self)
         else:
-            wait_until(self._unmount, f'nobody uses {self.path}')
+            run_unmount(*(['umount'] if IS_ROOT else ['fusermount3', '-u']), self.path)
         status = self.process.wait(timeout=READY_SECONDS)
         self.process = None
         if status != 0:

@@ -6,7 +6,7 @@ import pathlib
 import signal
 import subprocess
 
-from harness import FUSEFS, ClusterTest, is_mountpoint, main, run, started, wait_until
+from harness import FUSEFS, ClusterTest, is_mountpoint, main, run, run_unmount, started, wait_until
 
 
 class CommandLine(ClusterTest):
@@ -120,7 +120,7 @@ class CommandLine(ClusterTest):
         self.addCleanup(run, 'umount', '-l', self.path, status=None)
         self.assertTrue(is_mountpoint(self.path))
         (self.path / 'file').write_text('at once')
-        run('fusermount3', '-u', self.path)
+        run_unmount('fusermount3', '-u', self.path)
         wait_until(lambda: 'unmounted' in log.read_text(), 'the log says unmounted')
         mount.start()
         self.assertEqual((mount.path / 'file').read_text(), 'at once')
@@ -131,7 +131,7 @@ class CommandLine(ClusterTest):
         run(FUSEFS, '-o', f'log_file={log}', self.source, self.path, '-o', 'noexec')
         self.addCleanup(run, 'umount', '-l', self.path, status=None)
         self.assertTrue(os.statvfs(self.path).f_flag & os.ST_NOEXEC)
-        run('fusermount3', '-u', self.path)
+        run_unmount('fusermount3', '-u', self.path)
         wait_until(lambda: 'unmounted' in log.read_text(), 'the log says unmounted')
 
     def test_it_mounts_in_the_process_group_of_its_caller(self):

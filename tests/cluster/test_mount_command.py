@@ -8,7 +8,7 @@
 import json
 import subprocess
 
-from harness import FUSEFS, is_mountpoint, main, needs_root, run, started, wait_until
+from harness import FUSEFS, is_mountpoint, main, needs_root, run, run_unmount, started, wait_until
 from mount_harness import MountTest
 from test_mount_waits import is_blocked
 
@@ -51,7 +51,7 @@ class MountCommand(MountTest):
             self.assertIn(option, shown['options'].split(','))
         self.assertIn(self.source, run('df', '--output=source', self.path))
         self.assertIn('already mounted', self.mount_by_helper(status=32))
-        run('umount', self.path)
+        run_unmount('umount', self.path)
         wait_until(lambda: not self.daemons(), 'its process has ended')
 
     def test_what_it_does_not_know_is_refused_or_skipped(self):

@@ -10,7 +10,8 @@ import shutil
 import stat
 import subprocess
 
-from harness import FUSEFS, ClusterTest, is_mountpoint, main, needs_root, run, wait_until
+from harness import (FUSEFS, ClusterTest, is_mountpoint, main, needs_root, run, run_unmount,
+                     wait_until)
 from lock_harness import Locker, LockTest
 
 LIBC = ctypes.CDLL(None, use_errno=True)
@@ -158,7 +159,7 @@ class Cluster(LockTest):
         run(command, source, path, '-o', f'ro,_netdev,{self.one.identity}')
         self.assertEqual((path / 'file').read_text(), 'hers')
         self.assertEqual(run('findmnt', '-no', 'SOURCE', path).strip(), source)
-        wait_until(lambda: not run('umount', path, status=None), 'it is unmounted')
+        run_unmount('umount', path)
         wait_until(lambda: subprocess.run(['pgrep', '--full', f'^{command} '], check=False,
                                           stdout=subprocess.DEVNULL).returncode, 'it has ended')
 

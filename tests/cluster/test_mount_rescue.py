@@ -7,10 +7,9 @@ import json
 import os
 import shutil
 import signal
-import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import FUSEFS, READY_SECONDS, main, run, sync_directory, wait_until
+from harness import FUSEFS, READY_SECONDS, main, run, run_unmount, sync_directory, wait_until
 from loss_harness import ATTEMPTS, LossTest, assert_no_loss
 from sharing_harness import FENCED
 from test_mount_coherence import SHORT_LEASE
@@ -477,7 +476,8 @@ class Rescue(LossTest):
         self.assertLessEqual(sum(map(len, files_of(elsewhere).values())), limit)
         self.assertFalse(one.state.exists())
         if self.mode == 'writeback':  # no fsync of the root has reported the loss
-            self.assertIn('neither stored nor saved', run(FUSEFS, 'unmount', one.path, status=32))
+            self.assertIn('neither stored nor saved',
+                          run_unmount(FUSEFS, 'unmount', one.path, status=32))
             self.assertEqual(one.process.wait(READY_SECONDS), 1)
             one.destroy()
 
@@ -529,26 +529,14 @@ class Outage(LossTest):
             self.kvnode.start()
         raise AssertionError('the mounts never buffered their changes')
 
-    def unmount(self, mount):
-        """A program that looks at all mounts of the machine can keep this one busy."""
-        ended = []
-
-        def was_idle():
-            ended.append(subprocess.run([FUSEFS, 'unmount', mount.path], capture_output=True,
-                                        text=True, timeout=READY_SECONDS, check=False))
-            return 'busy' not in ended[-1].stderr
-        wait_until(was_idle, f'nobody uses {mount.path}')
-        self.assertEqual(ended[-1].returncode, 0, ended[-1].stderr)
-        return ended[-1].stderr
-
     def test_an_unmount_in_either_mode_saves_what_it_cannot_store(self):
         mounts = [self.sharing(name, f'{SHORT_LEASE},op_timeout=4,{mode}')
                   for name, mode in (('default', ''), ('buffering', 'writeback'))]
         writer, expected = self.kill_node_with_unflushed_changes(*mounts)
         with ThreadPoolExecutor() as threads:
-            other = threads.submit(self.unmount, mounts[1])
+            other = threads.submit(run_unmount, FUSEFS, 'unmount', mounts[1].path)
             self.assertIn(writer.do('os.close(fd)'), ('EIO', 'ETIMEDOUT'))
-            said = [self.unmount(mounts[0]), other.result()]
+            said = [run_unmount(FUSEFS, 'unmount', mounts[0].path), other.result()]
         for mount, text in zip(mounts, said):
             self.assertIn(f'they are saved in {mount.rescue_directory}', text)
             self.assertEqual(mount.process.wait(READY_SECONDS), 1)

@@ -8,7 +8,7 @@ import signal
 import subprocess
 
 from harness import (FUSEFS, IS_ROOT, READY_SECONDS, ClusterTest, is_mountpoint, main, needs_root,
-                     run, started, wait_until)
+                     run, run_unmount, started, wait_until)
 from lock_harness import Locker
 from loss_harness import ATTEMPTS, LossTest
 from test_writeback import files_of, fill
@@ -54,11 +54,11 @@ class Unmount(ClusterTest):
         self.ends_by(by_signal(signal.SIGHUP))
 
     def test_fusermount(self):
-        self.ends_by(lambda mount: run('fusermount3', '-u', mount.path))
+        self.ends_by(lambda mount: run_unmount('fusermount3', '-u', mount.path))
 
     @needs_root
     def test_umount(self):
-        self.ends_by(lambda mount: run('umount', mount.path))
+        self.ends_by(lambda mount: run_unmount('umount', mount.path))
 
     def test_remount_at_once_ten_times(self):
         mount = self.mount()
@@ -70,7 +70,7 @@ class Unmount(ClusterTest):
     # umount returns before the process has stored what it had and ended.
     def test_check_right_after_an_unmount_waits_for_its_end(self):
         def unmount_and_check(mount):
-            run('fusermount3', '-u', mount.path)
+            run_unmount('fusermount3', '-u', mount.path)
             self.assertIn('is clean', run(FUSEFS, 'check', mount.source))
 
         mount = self.mount()
@@ -118,7 +118,7 @@ class EmbeddedCommand(ClusterTest):
             with self.subTest(mode):
                 mount = self.mount(mode, name=mode or 'default')
                 expected = fill(mount.path)
-                self.assertEqual(run(FUSEFS, 'unmount', mount.path), '')
+                self.assertEqual(run_unmount(FUSEFS, 'unmount', mount.path), '')
                 self.assertFalse(is_mountpoint(mount.path))
                 mount.kill()
                 self.assertEqual(files_of(mount.start().path), expected)
@@ -126,7 +126,7 @@ class EmbeddedCommand(ClusterTest):
     def unmount_dead(self, mount, *options, status):
         mount.process.kill()
         mount.process.wait()
-        said = run(FUSEFS, 'unmount', *options, mount.path, status=status)
+        said = run_unmount(FUSEFS, 'unmount', *options, mount.path, status=status)
         self.assertEqual('may be lost' in said, status != 0, said)
         self.assertFalse(is_mountpoint(mount.path))
         mount.start()
@@ -152,7 +152,7 @@ class EmbeddedCommand(ClusterTest):
                 f'writeback,rescue_dir={mount.rescue_directory}', mount.source, mount.path)
             self.assertIn('in use by process', run(FUSEFS, mount.source, second, status=1))
             (mount.path / closed).write_bytes(content)
-            run(FUSEFS, 'unmount', mount.path)
+            run_unmount(FUSEFS, 'unmount', mount.path)
             self.assertTrue((mount.start().path / closed).read_bytes() == content, closed)
             mount.end()
 
@@ -169,7 +169,7 @@ class EmbeddedCommand(ClusterTest):
             self.assertEqual(shell.stdout.readline(), b'ready\n')
             mount = self.mount()
         self.assertGreater(os.minor(mount.path.stat().st_dev), 255)
-        mount.end(lambda _: run(FUSEFS, 'unmount', mount.path))
+        mount.end(lambda _: run_unmount(FUSEFS, 'unmount', mount.path))
 
     def test_a_directory_that_is_no_mountpoint_is_an_error(self):
         self.assertIn('no volume is mounted', run(FUSEFS, 'unmount', self.directory, status=32))
@@ -200,7 +200,7 @@ class Command(LossTest):
 
     def test_it_returns_when_all_is_stored(self):
         expected = self.write_tree(self.one.path)
-        self.assertEqual(run(FUSEFS, 'unmount', self.one.path), '')
+        self.assertEqual(run_unmount(FUSEFS, 'unmount', self.one.path), '')
         self.assert_stored(expected)
 
     def test_a_lazy_one_stores_open_files(self):
@@ -252,7 +252,7 @@ class Command(LossTest):
         run('mount', '--bind', self.one.path, bound)
         self.addCleanup(run, 'umount', '--internal-only', '--lazy', bound)
         expected = self.write_and_keep_open(bound)
-        self.assertEqual(run(FUSEFS, 'unmount', self.one.path), '')
+        self.assertEqual(run_unmount(FUSEFS, 'unmount', self.one.path), '')
         self.assertIsNone(self.one.process.poll())
         self.assert_stored(expected)
 
@@ -260,7 +260,7 @@ class Command(LossTest):
         expected = self.write_and_keep_open(self.one.path)
         self.assertIn('busy', run(FUSEFS, 'unmount', self.one.path, status=32 if IS_ROOT else 1))
         self.assertIsNone(self.holders[0].do('os.write(fd, b", later"); os.close(fd)'))
-        run(FUSEFS, 'unmount', self.one.path)
+        run_unmount(FUSEFS, 'unmount', self.one.path)
         self.assert_stored(expected | {'open': b'stored, buffered, later'})
 
     @contextlib.contextmanager
@@ -308,7 +308,7 @@ class Command(LossTest):
                      stdout=subprocess.PIPE, env=os.environ | variables) as shell:
             self.assertEqual(shell.stdout.readline(), b'ready\n')
             # Leaves the last copy to the namespace.
-            run('umount', '--internal-only', '--no-mtab', self.one.path)
+            run_unmount('umount', '--internal-only', '--no-mtab', self.one.path)
             expected = self.write_tree(pathlib.Path(f'/proc/{shell.pid}/root{self.one.path}'))
             shell.communicate(b'\n', READY_SECONDS)
             self.assertEqual(shell.returncode, 0)

@@ -66,8 +66,11 @@ def wait_for_mount(process, mountpoint):
 
 def stop(process, mountpoint):
     """Unmounts and ends the daemon; True when it went by itself with status 0."""
-    if os.path.ismount(mountpoint):
-        subprocess.run(["umount", mountpoint], check=False)
+    # Another test's `kvctl doctor` can keep the mount busy for a moment.
+    deadline = time.monotonic() + STOP_SECONDS
+    while os.path.ismount(mountpoint) and time.monotonic() < deadline:
+        if subprocess.run(["umount", mountpoint], check=False).returncode != 0:
+            time.sleep(0.05)
     # This detaches the copies that other programs' mount namespaces have of the mount.
     with contextlib.suppress(OSError):
         os.rmdir(mountpoint)
