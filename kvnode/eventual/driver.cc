@@ -296,6 +296,9 @@ void Driver::SetMap(std::shared_ptr<const placement::ClusterMap> map) {
   if (old) NoteEndedRestores(context, *old);
   impl_->Publish();
   if (old && epoch_changed) impl_->recent_puts.OnMove();
+  if (old && old->map().eventual.strays != layout.map().eventual.strays) {
+    impl_->recent_puts.OnHandover();
+  }
   impl_->writes.OnLayout(epoch_changed);
   impl_->reads.OnLayout(epoch_changed);
   impl_->synchronizer.OnLayout(replicas_changed);

@@ -10,7 +10,8 @@
 //   otherwise          the outcome stays unknown
 //
 // It also stays unknown while a former replica may hold the slot: that node can be cut off with an
-// old map, and have applied the first attempt.
+// old map, and have applied the first attempt. A next replica applies no put, because the retry's
+// replicas may not know of the move yet.
 //
 // Asking other nodes needs cluster version 3. Before that, only the coordinator's own knowledge
 // counts.

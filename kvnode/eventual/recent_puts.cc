@@ -27,7 +27,11 @@ bool RecentPuts::IsFenced(PutId id, const state::WriteOrder& order) const {
   // A fence from before the restart is lost. A client that sends stamp_max tries again.
   const bool predates_start =
       order.stamp_min < context_.started && context_.started <= context_.Wall();
-  return FencesOf(id) > 0 || (predates_start && order.stamp_max);
+  // A new replica never had the fence. A later stamp_max may be the one that a forwarding node
+  // gives to the put of a client that expects no conflict.
+  const bool predates_move =
+      order.stamp_min < moved_at_ && moved_at_ <= context_.Wall() && order.stamp_max <= moved_;
+  return FencesOf(id) > 0 || ((predates_start || predates_move) && order.stamp_max);
 }
 
 void RecentPuts::NoteApplied(PutId id, state::Dot dot) {
@@ -61,6 +65,11 @@ bool RecentPuts::HasNoWriteSince(const RecallRequest& request) {
 
 void RecentPuts::OnMove() {
   moved_ = LatestStampMin();
+  moved_at_ = context_.Wall();
+}
+
+void RecentPuts::OnHandover() {
+  forgotten_ = std::max(forgotten_, LatestStampMin());
 }
 
 void RecentPuts::Tick() {

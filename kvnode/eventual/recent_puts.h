@@ -4,8 +4,8 @@
 // a client may retry them. A record alone does not show whether a put was never applied, or was
 // applied and then replaced. put_retries.h has the protocol that uses the cache.
 //
-// The cache is in memory. After a restart, an eviction or a move, it reports kUnknown for the puts
-// that it may have missed.
+// The cache is in memory. After a restart, an eviction, a move or a handover, it does not vouch for
+// the puts that it may have missed.
 #ifndef METARING_KVNODE_EVENTUAL_RECENT_PUTS_H_
 #define METARING_KVNODE_EVENTUAL_RECENT_PUTS_H_
 
@@ -45,6 +45,8 @@ class RecentPuts {
 
   // A move began or ended, so a node that is no replica now may have applied a recent put.
   void OnMove();
+  // A former replica has handed over. With an old map it may have applied puts after the move.
+  void OnHandover();
   // Evicts the puts that are too old to retry.
   void Tick();
 
@@ -64,6 +66,8 @@ class RecentPuts {
   Context& context_;
   quorum::Stamp forgotten_;  // the cache may lack puts with a stamp_min up to this
   quorum::Stamp moved_ = 0;  // a former replica may have puts with a stamp_min up to this
+
+  quorum::Stamp moved_at_ = 0;  // the wall clock at the last move
   std::unordered_map<PutId, Entry> entries_;
   std::deque<std::pair<PutId, quorum::Stamp>> order_;  // oldest first, with LatestStampMin then
 };

@@ -117,6 +117,12 @@ void WriteRouter::DeleteWhatIsRead(const WriteRequest& write, const Done<state::
                     on_read);
 }
 
+bool WriteRouter::MayCoordinate(NodeId node, Scope scope, const WriteRequest& write) const {
+  const SlotReplicas& sets = *context_.layout->Find(scope);
+  const bool adds_sibling = write.value && context_.layout->Find(scope.keyspace)->HasSiblings();
+  return adds_sibling ? sets.IsCurrent(node) : sets.Contains(node);
+}
+
 bool WriteRouter::WouldHideDamage(Scope scope, const WriteRequest& write) {
   if (!write.value || !context_.layout->Find(scope.keyspace)->HasSiblings()) return false;
   Replica& replica = context_.replicas.Of(scope);
@@ -131,7 +137,7 @@ void WriteRouter::Route(Routed routed) {
   if (!keyspace) return routed.done(Fail(keyspace.error()));
   const Scope scope = context_.layout->ScopeOf(**keyspace, write.key);
   const SlotReplicas& sets = *context_.layout->Find(scope);
-  if (sets.Contains(context_.self) && !Lists(routed.full, context_.self)) {
+  if (MayCoordinate(context_.self, scope, write) && !Lists(routed.full, context_.self)) {
     const bool has_space = writes_.HasSpaceFor(write);
     if (has_space && !WouldHideDamage(scope, write)) return Coordinate(scope, std::move(routed));
     (has_space ? routed.damaged : routed.full).push_back(context_.self);
@@ -141,8 +147,8 @@ void WriteRouter::Route(Routed routed) {
   const auto tally = refusals.Count(context_, *write.target.level, quorum::Access::kWrite, sets);
   const bool is_unmet = tally.outcome == quorum::Tally::Outcome::kUnmet;
   const auto may_coordinate = [&](NodeId node) {
-    return refusals.Awaits(context_, node) && !Lists(routed.misdirected, node) &&
-           !Lists(routed.damaged, node);
+    return MayCoordinate(node, scope, write) && refusals.Awaits(context_, node) &&
+           !Lists(routed.misdirected, node) && !Lists(routed.damaged, node);
   };
   auto next = std::ranges::find_if(sets.all, [&](NodeId node) {
     return may_coordinate(node) && !context_.host.IsSuspect(node);
@@ -156,6 +162,12 @@ void WriteRouter::Route(Routed routed) {
   }
   if (!routed.damaged.empty() && routed.misdirected.empty())
     return routed.done(Fail(ErrorCode::kCorrupt, kDamagedSiblings));
+  if (routed.misdirected.empty()) {
+    if (!routed.full.empty()) return routed.done(Fail(OutOfSpace(**keyspace, routed.full)));
+    return routed.done(Fail(ErrorCode::kUnavailable,
+                            "the key is moving, and a sibling put needs one of its old replicas; "
+                            "none is reachable, and nothing was written"));
+  }
   routed.done(Fail(ErrorCode::kUnavailable,
                    "the nodes disagree about the replicas of the key, because the cluster map is "
                    "changing; try again"));
@@ -250,7 +262,7 @@ void WriteRouter::Serve(Caller caller, ForwardRequest& request) {
                          request.level <= static_cast<uint8_t>(placement::Consistency::kAll);
   WriteRequest write = FromForward(request);
   const Result<Scope> scope = Validate(write);
-  if (!has_level || !scope || !context_.layout->IsReplica(*scope, context_.self)) {
+  if (!has_level || !scope || !MayCoordinate(context_.self, *scope, write)) {
     return context_.exchange.Reply(caller, ForwardReply{.misdirected = true}, 0);
   }
   if (WouldHideDamage(*scope, write)) {

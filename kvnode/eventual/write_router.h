@@ -41,6 +41,8 @@ class WriteRouter {
   Result<Scope> Validate(WriteRequest& write) const;
   void DeleteWhatIsRead(const WriteRequest& write, const Done<state::Written>& done);
   void Route(Routed routed);
+  // Any replica may, except that a sibling put needs a current one (put_retries.h).
+  bool MayCoordinate(NodeId node, Scope scope, const WriteRequest& write) const;
   // A put here would replace the marker of damaged siblings, which may exist nowhere else.
   bool WouldHideDamage(Scope scope, const WriteRequest& write);
   // This node is a replica of `scope`.

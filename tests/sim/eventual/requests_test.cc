@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <map>
+#include <memory>
 
 #include "kvnode/placement/node_changes.h"
 #include "kvnode/quorum/record.h"
@@ -296,8 +297,8 @@ TEST(RetriedLww, ALateFirstAttemptDoesNotUndoALaterDelete) {
 // A put of "draft" as the client libraries send it.
 class RetriedSibling : public testing::Test {
  protected:
-  explicit RetriedSibling(uint32_t version = placement::kClusterVersion3)
-      : world_({.conflict = placement::Conflict::kSiblings, .version = version}) {
+  explicit RetriedSibling(uint32_t version = placement::kClusterVersion3, uint32_t nodes = 3)
+      : world_({.nodes = nodes, .conflict = placement::Conflict::kSiblings, .version = version}) {
     world_.Run(300);
     put_.order.stamp_min = world_.node(kFirst).stamp();
     put_.order.stamp_max = put_.order.stamp_min + 1'000'000;
@@ -385,6 +386,93 @@ TEST(EventualRequests, ASiblingIsNotPutAgainWhileAFormerReplicaMayHaveItsFirstAt
   world.Run(10'000);
   retry.order.stamp_min = world.node(via).stamp();
   EXPECT_EQ(Outcome(world.Write(via, retry)), "ok");
+}
+
+// Four nodes, of which three have the key.
+class RetriedSiblingInAMove : public RetriedSibling {
+ protected:
+  RetriedSiblingInAMove() : RetriedSibling(placement::kClusterVersion3, /*nodes=*/4) {}
+
+  void WithholdMaps(bool withheld) { world_.map_delay_ms_max = withheld ? 1'000'000'000 : 10; }
+  Result<state::Written> PutCutOff(NodeId via) {
+    world_.Isolate(via);
+    world_.Run(300);
+    put_.target.level = Level::kOne;
+    put_.order.stamp_min = world_.node(via).stamp();
+    put_.order.stamp_max = put_.order.stamp_min + 1'000'000;
+    return world_.Write(via, put_);
+  }
+};
+
+TEST_F(RetriedSiblingInAMove, DoesNotReturnAfterAFormerReplicaHasHandedItOver) {
+  const NodeId former = world_.ReplicasOf("k").front();
+  world_.node(former).Crash();
+  world_.EditMap([former](placement::ClusterMap& map) { placement::MarkOut(map, {former}); });
+  world_.Run(10'000);
+  WithholdMaps(true);
+  world_.node(former).Start();
+  ASSERT_EQ(Outcome(PutCutOff(former)), "ok");
+  world_.Heal();
+  WithholdMaps(false);
+  ASSERT_TRUE(world_.RunUntil([this] { return world_.map().eventual.strays.value().empty(); }));
+  world_.Run(20);
+  ASSERT_EQ(std::ranges::count(world_.ReplicasOf("k"), former), 0);
+
+  const NodeId via = world_.ReplicasOf("k").front();
+  ReplaceVia(via, Level::kAll);
+  const Result<state::Written> again = world_.Write(via, Replay());
+  EXPECT_NE(Outcome(again).find("cannot tell"), std::string::npos) << Outcome(again);
+  EXPECT_EQ(Values(), std::vector<Bytes>{"final"});
+}
+
+TEST_F(RetriedSiblingInAMove, IsStoredOnceIfOnlyTheNextReplicaKnowsOfTheMove) {
+  const std::vector<NodeId> current = world_.ReplicasOf("k");
+  std::vector<NodeId> others = world_.Members();
+  std::erase_if(others, [&](NodeId id) { return std::ranges::count(current, id) > 0; });
+  const NodeId next = others.front();
+  WithholdMaps(true);
+  world_.EditMap([](placement::ClusterMap& map) { map.keyspaces.front().options.replicas = 4; });
+  ASSERT_TRUE(world_.RunUntil([this] { return world_.map().eventual.next.has_value(); }));
+  world_.node(next).Tell(std::make_shared<placement::ClusterMap>(world_.map()));
+  EXPECT_NE(Outcome(PutCutOff(next)).find("needs one of its old replicas"), std::string::npos);
+  ASSERT_EQ(Outcome(world_.Write(current.front(), Replay())), "ok");
+  world_.Heal();
+  WithholdMaps(false);
+  ASSERT_TRUE(world_.RunUntil([this] { return world_.IsSettled(); }));
+  world_.Run(2'000);
+  EXPECT_EQ(Values(), std::vector<Bytes>{"draft"});
+}
+
+TEST_F(RetriedSiblingInAMove, ANewReplicaRefusesALateFirstAttempt) {
+  ASSERT_EQ(Outcome(world_.Write(kFirst, Replay())), "ok");
+  world_.EditMap([](placement::ClusterMap& map) { map.keyspaces.front().options.replicas = 4; });
+  ASSERT_TRUE(world_.RunUntil([this] { return world_.map().eventual.next.has_value(); }));
+  ASSERT_TRUE(world_.RunUntil([this] { return !world_.map().eventual.next; }));
+  world_.Run(world_.map_delay_ms_max);
+  put_.order.stamp_max = world_.node(kFirst).stamp() + 150'000;  // it has not expired yet
+  ReplaceVia(kFirst, Level::kAll);
+  for (const NodeId via : world_.Members()) EXPECT_EQ(CodeOf(world_.Write(via, put_)), "conflict");
+  EXPECT_EQ(Values(), std::vector<Bytes>{"final"});
+}
+
+TEST_F(RetriedSiblingInAMove, APutWithoutStampMaxIsNotRefusedAfterIt) {
+  put_.order.stamp_max.reset();
+  world_.EditMap([](placement::ClusterMap& map) { map.keyspaces.front().options.replicas = 2; });
+  ASSERT_TRUE(world_.RunUntil([this] { return world_.map().eventual.next.has_value(); }));
+  ASSERT_TRUE(world_.RunUntil([this] { return world_.IsSettled(); }));
+  for (const NodeId via : world_.Members()) EXPECT_EQ(Outcome(world_.Write(via, put_)), "ok");
+}
+
+TEST_F(RetriedSiblingInAMove, ANextReplicaPassesItOn) {
+  world_.ends_moves = false;
+  world_.EditMap([](placement::ClusterMap& map) { map.keyspaces.front().options.replicas = 4; });
+  world_.Run(1'000);
+  ASSERT_TRUE(world_.map().eventual.next);
+  put_.order.stamp_min = world_.node(kFirst).stamp();
+  for (const NodeId via : world_.Members()) EXPECT_EQ(Outcome(world_.Write(via, Replay())), "ok");
+  EXPECT_EQ(Values(), std::vector<Bytes>{"draft"});
+  for (const NodeId via : world_.Members()) ReplaceVia(via, Level::kAll);
+  EXPECT_EQ(Values(), std::vector<Bytes>{"final"});
 }
 
 class RetriedSiblingBeforeUpgrade : public RetriedSibling {
