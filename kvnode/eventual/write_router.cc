@@ -166,7 +166,7 @@ void WriteRouter::Route(Routed routed) {
     if (!routed.full.empty()) return routed.done(Fail(OutOfSpace(**keyspace, routed.full)));
     return routed.done(Fail(ErrorCode::kUnavailable,
                             "the key is moving, and a sibling put needs one of its old replicas; "
-                            "none is reachable, and nothing was written"));
+                            "none is reachable, and nothing was written; restore or remove them"));
   }
   routed.done(Fail(ErrorCode::kUnavailable,
                    "the nodes disagree about the replicas of the key, because the cluster map is "
