@@ -106,7 +106,10 @@ void Names::DropBeforeRetry(const Request& request, Ino parent, Ino directory) {
     const MutexLock lock(mutex_);
     const auto move = moves_.find(directory);
     if (move == moves_.end()) return;
-    if (move->second.thread && move->second.thread != request.thread) return;
+    if (move->second.thread != request.thread) {
+      if (!move->second.thread) move->second.thread = request.thread;  // its first attempt
+      return;
+    }
     name = std::move(move->second.old_name);
     moves_.erase(move);
   }

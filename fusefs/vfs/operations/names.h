@@ -56,7 +56,7 @@ class Names {
   // A directory that a lookup or listing has found under another parent.
   struct Move {
     Place old_name;
-    std::optional<decltype(Request::thread)> thread;  // of the lookup
+    std::optional<decltype(Request::thread)> thread;  // of the first lookup there
   };
   // The drop of such a directory's old entry, which had not ended when a rename's lookup did.
   struct LateDrop {
