@@ -52,7 +52,13 @@ RecallReply RecentPuts::Recall(const RecallRequest& request) {
   if (DotOf(request.put)) return {.applied = true};
   ++EntryOf(request.put).fences;
   if (!context_.Accepts(request.head) || request.stamp_min <= moved_) return {};
-  const bool is_complete = request.stamp_min > forgotten_ && request.stamp_min <= LatestStampMin();
+  // If the map lists no former replicas, only the census tells when they had handed over.
+  const bool may_be_handed_over =
+      !context_.layout->map().eventual.strays &&
+      request.stamp_min <= context_.no_strays_since.value_or(context_.Wall()) +
+                               static_cast<uint64_t>(context_.options.skew_max_ms) * 1'000;
+  const bool is_complete = request.stamp_min > forgotten_ && !may_be_handed_over &&
+                           request.stamp_min <= LatestStampMin();
   return {.never_applied = is_complete || HasNoWriteSince(request)};
 }
 

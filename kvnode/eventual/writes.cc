@@ -58,7 +58,12 @@ Result<quorum::Stamp> Writes::StampFor(const Replica& replica, const state::Writ
                 "be resumed; restore the backup under another name");
   }
   const bool is_retry = order.replay && !is_import;
-  if (is_retry && (order.stamp_min <= replica.purged || !context_.IsRecent(order.stamp_min))) {
+  // An unfilled replica may not know what the others have purged.
+  const int64_t purge_age_ms = options.tombstone_age_min_ms - options.skew_max_ms;
+  const bool may_be_purged =
+      order.stamp_min <= replica.purged ||
+      (!replica.filled && static_cast<int64_t>(wall - order.stamp_min) / 1'000 >= purge_age_ms);
+  if (is_retry && (may_be_purged || !context_.IsRecent(order.stamp_min))) {
     return Fail(UnsafeRetry("its first attempt is too old"));
   }
   const bool is_ahead = context_.IsFuture(successor);

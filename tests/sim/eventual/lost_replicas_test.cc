@@ -6,6 +6,7 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
@@ -291,6 +292,58 @@ TEST(EventualLoss, ANodeThatMissedACancelledMovePurgesNothing) {
   world.map_delay_ms_max = usual_delay;
   world.node(stray).Start();
   EXPECT_TRUE(world.RunUntil([&] { return world.IsSettled() && world.Totals().records == 0; }));
+}
+
+TEST(EventualRetry, AWipedReplicaDoesNotRepeatAPutWhoseDeleteWasPurged) {
+  World world({});
+  const NodeId wiped = world.ReplicasOf("k").back();
+  eventual::WriteRequest put{.target = {kKeyspace, Level::kAll}, .key = "k", .value = "old"};
+  put.order.stamp_min = world.node(wiped).stamp();
+  ASSERT_TRUE(world.Write(wiped, put));
+  ASSERT_TRUE(world.Delete(wiped, "k", Level::kAll));
+  ASSERT_TRUE(world.RunUntil([&] { return world.Totals().tombstones == 0; }, 2'000));
+  world.Wipe(wiped);
+  put.order.replay = true;
+  EXPECT_FALSE(world.Write(wiped, put));
+  ASSERT_TRUE(world.RunUntil([&] { return world.IsSettled(); }));
+  EXPECT_TRUE(ValuesOf(world.Get(wiped, "k", Level::kAll).value()).empty());
+}
+
+TEST(EventualRetry, AtVersion2TheOnlyReplicaDoesNotRepeatAPutThatAFormerOneHandedOver) {
+  World world({.nodes = 2,
+               .replicas = 2,
+               .conflict = placement::Conflict::kSiblings,
+               .version = placement::kClusterVersion2});
+  const NodeId only = world.ReplicasOf("k").front();
+  const NodeId former = world.ReplicasOf("k").back();
+  world.ends_moves = false;
+  world.EditMap([](placement::ClusterMap& map) { map.keyspaces.front().options.replicas = 1; });
+  world.Run(1'000);
+  world.map_delay_ms_max = 1'000'000'000;
+  world.ends_moves = true;
+  ASSERT_TRUE(world.RunUntil([&] { return !world.map().eventual.next; }));
+  ASSERT_EQ(world.ReplicasOf("k"), std::vector{only});
+  world.node(only).Tell(std::make_shared<placement::ClusterMap>(world.map()));
+  world.Run(300);
+
+  eventual::WriteRequest put{.target = {kKeyspace, Level::kOne}, .key = "k", .value = "old"};
+  put.order.stamp_min = world.node(former).stamp();
+  world.node(former).driver().Write(put, [](const Result<state::Written>&) {});
+  world.node(former).Wake();
+  world.Run(20);
+  put.order.replay = true;
+  EXPECT_FALSE(world.Write(only, put));
+  world.map_delay_ms_max = 10;
+  ASSERT_TRUE(world.RunUntil([&] { return world.IsSettled(); }));
+  const Bytes context = world.Get(only, "k", Level::kAll).value().versions->context;
+  ASSERT_TRUE(world.Put(only, "k", "new", Level::kAll, context));
+  world.Run(1'500);  // for the census
+  const Result<state::Written> again = world.Write(only, put);
+  ASSERT_FALSE(again);
+  EXPECT_NE(again.error().message.find("cannot tell"), std::string::npos) << again.error().message;
+  EXPECT_EQ(ValuesOf(world.Get(only, "k", Level::kAll).value()), std::vector<Bytes>{"new"});
+  put.order.stamp_min = world.node(only).stamp();
+  EXPECT_TRUE(world.Write(only, put));
 }
 
 }  // namespace
