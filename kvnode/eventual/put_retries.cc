@@ -73,8 +73,11 @@ void LocatePut(Context& context, RecentPuts& recent, Scope scope, const WriteReq
   const RecallRequest request{context.HeadOf(scope), write.key, PutIdOf(write),
                               write.order.stamp_min};
   const auto search = std::make_shared<Search>(Search{replicas.size(), {}, std::move(done)});
-  if (context.layout->map().eventual.strays ? context.layout->MayHaveStrays(scope)
-                                            : !context.no_strays_since) {
+  if (!context.layout->map().eventual.strays) {
+    if (!context.no_strays_since) {
+      search->doubt = "a node that is down, or a move, leaves open who holds copies of its key";
+    }
+  } else if (context.layout->MayHaveStrays(scope)) {
     search->doubt = "a former replica of its key has not handed over its data yet";
   }
   const RecallReply own = recent.Recall(request);

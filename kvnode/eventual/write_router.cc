@@ -117,8 +117,19 @@ void WriteRouter::DeleteWhatIsRead(const WriteRequest& write, const Done<state::
                     on_read);
 }
 
+bool WriteRouter::IsRetriedLwwPut(const WriteRequest& write) const {
+  const Layout& layout = *context_.layout;
+  const KeyspaceId keyspace = write.target.keyspace;
+  return write.value && write.order.replay && !layout.Find(keyspace)->HasSiblings() &&
+         !IsImport(layout, keyspace, write.order);
+}
+
 bool WriteRouter::MayCoordinate(NodeId node, Scope scope, const WriteRequest& write) const {
   const SlotReplicas& sets = *context_.layout->Find(scope);
+  if (IsRetriedLwwPut(write)) {
+    return sets.IsCurrent(node) &&
+           (node != context_.self || context_.replicas.Of(scope).IsIntact());
+  }
   const bool adds_sibling = write.value && context_.layout->Find(scope.keyspace)->HasSiblings();
   return adds_sibling ? sets.IsCurrent(node) : sets.Contains(node);
 }
@@ -162,11 +173,18 @@ void WriteRouter::Route(Routed routed) {
   }
   if (!routed.damaged.empty() && routed.misdirected.empty())
     return routed.done(Fail(ErrorCode::kCorrupt, kDamagedSiblings));
+  if (routed.misdirected.empty() && !routed.full.empty())
+    return routed.done(Fail(OutOfSpace(**keyspace, routed.full)));
+  if (IsRetriedLwwPut(write)) {
+    return routed.done(Fail(ErrorCode::kUnavailable,
+                            "a retried put needs a replica that is neither new nor being refilled, "
+                            "and none is reachable; try again"));
+  }
   if (routed.misdirected.empty()) {
-    if (!routed.full.empty()) return routed.done(Fail(OutOfSpace(**keyspace, routed.full)));
     return routed.done(Fail(ErrorCode::kUnavailable,
                             "the key is moving, and a sibling put needs one of its old replicas; "
-                            "none is reachable, and nothing was written; restore or remove them"));
+                            "none is reachable, and nothing was written; start one, or give them "
+                            "up with `kvctl cluster recover --lost`"));
   }
   routed.done(Fail(ErrorCode::kUnavailable,
                    "the nodes disagree about the replicas of the key, because the cluster map is "
@@ -210,7 +228,10 @@ void WriteRouter::StartAfterProbes(Scope scope, Routed routed) {
 }
 
 void WriteRouter::Resume(Scope scope, Routed routed) {
-  if (!context_.layout->IsReplica(scope, context_.self)) return Route(std::move(routed));
+  if (!context_.layout->IsReplica(scope, context_.self) ||
+      !MayCoordinate(context_.self, scope, routed.write)) {
+    return Route(std::move(routed));
+  }
   writes_.Start(scope, std::move(routed.write), std::move(routed.done));
 }
 

@@ -31,7 +31,7 @@ class WriteRouter {
   struct Routed {
     WriteRequest write{};
     Done<state::Written> done{};
-    std::vector<NodeId> misdirected{};  // they said that they do not hold the slot
+    std::vector<NodeId> misdirected{};  // they said that they may not coordinate it
     std::vector<NodeId> full{};
     std::vector<NodeId> damaged{};  // see WouldHideDamage
     bool is_located = false;        // a retry that only the node of its first attempt may complete
@@ -41,14 +41,17 @@ class WriteRouter {
   Result<Scope> Validate(WriteRequest& write) const;
   void DeleteWhatIsRead(const WriteRequest& write, const Done<state::Written>& done);
   void Route(Routed routed);
-  // Any replica may, except that a sibling put needs a current one (put_retries.h).
+  bool IsRetriedLwwPut(const WriteRequest& write) const;
+  // Any replica may, with two exceptions. A sibling put needs a current one (put_retries.h). A
+  // retried lww put needs a current and intact one: any other may not know which tombstones were
+  // purged, and would bring back a deleted value.
   bool MayCoordinate(NodeId node, Scope scope, const WriteRequest& write) const;
   // A put here would replace the marker of damaged siblings, which may exist nowhere else.
   bool WouldHideDamage(Scope scope, const WriteRequest& write);
   // This node is a replica of `scope`.
   void Coordinate(Scope scope, Routed routed);
   void StartAfterProbes(Scope scope, Routed routed);
-  // Routes the write again if the slot has moved away while it waited.
+  // Routes a write that has waited again, if this node may no longer coordinate it.
   void Resume(Scope scope, Routed routed);
   void Forward(NodeId node, Routed routed);
   void OnForwardReply(NodeId node, Routed routed, ForwardReply* reply);

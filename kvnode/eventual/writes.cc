@@ -30,14 +30,12 @@ Status CheckContext(Context& context, const Replica& replica, const quorum::Reco
   return {};
 }
 
-// An import replays an old write to give it its stamp. Unlike a client's retry, it allows no other
-// stamp, except when a node of 0.2.0 has forwarded it.
+}  // namespace
+
 bool IsImport(const Layout& layout, KeyspaceId keyspace, const state::WriteOrder& order) {
   return order.replay && layout.Find(keyspace)->accepts_imports &&
          (order.stamp_max == order.stamp_min || layout.map().version < placement::kClusterVersion3);
 }
-
-}  // namespace
 
 Result<quorum::Stamp> Writes::StampFor(const Replica& replica, const state::WriteOrder& order,
                                        quorum::Stamp above, bool has_siblings) {
@@ -58,12 +56,7 @@ Result<quorum::Stamp> Writes::StampFor(const Replica& replica, const state::Writ
                 "be resumed; restore the backup under another name");
   }
   const bool is_retry = order.replay && !is_import;
-  // An unfilled replica may not know what the others have purged.
-  const int64_t purge_age_ms = options.tombstone_age_min_ms - options.skew_max_ms;
-  const bool may_be_purged =
-      order.stamp_min <= replica.purged ||
-      (!replica.filled && static_cast<int64_t>(wall - order.stamp_min) / 1'000 >= purge_age_ms);
-  if (is_retry && (may_be_purged || !context_.IsRecent(order.stamp_min))) {
+  if (is_retry && (order.stamp_min <= replica.purged || !context_.IsRecent(order.stamp_min))) {
     return Fail(UnsafeRetry("its first attempt is too old"));
   }
   const bool is_ahead = context_.IsFuture(successor);

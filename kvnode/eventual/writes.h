@@ -24,6 +24,10 @@
 
 namespace metaring::eventual {
 
+// An import replays an old write to give it its stamp. Unlike a client's retry, it allows no other
+// stamp, except when a node of 0.2.0 has forwarded it.
+bool IsImport(const Layout& layout, KeyspaceId keyspace, const state::WriteOrder& order);
+
 // One caller.
 class Writes {
  public:

@@ -294,19 +294,65 @@ TEST(EventualLoss, ANodeThatMissedACancelledMovePurgesNothing) {
   EXPECT_TRUE(world.RunUntil([&] { return world.IsSettled() && world.Totals().records == 0; }));
 }
 
+// So that no retry is refused for its age alone.
+Settings WithLongRetries(Settings settings) {
+  settings.options.replay_age_max_ms = 60'000;
+  return settings;
+}
+
+// Puts and deletes "k", and waits for the purge. Returns the retry of the put.
+eventual::WriteRequest RetryOfAPurgedPut(World& world) {
+  const NodeId via = world.ReplicasOf("k").front();
+  eventual::WriteRequest put{.target = {kKeyspace, Level::kAll}, .key = "k", .value = "old"};
+  put.order.stamp_min = world.node(via).stamp();
+  EXPECT_TRUE(world.Write(via, put));
+  EXPECT_TRUE(world.Delete(via, "k", Level::kAll));
+  EXPECT_TRUE(world.RunUntil([&] { return world.Totals().tombstones == 0; }, 2'000));
+  put.order.replay = true;
+  return put;
+}
+
 TEST(EventualRetry, AWipedReplicaDoesNotRepeatAPutWhoseDeleteWasPurged) {
+  World world(WithLongRetries({}));
+  const NodeId wiped = world.ReplicasOf("k").back();
+  const eventual::WriteRequest retry = RetryOfAPurgedPut(world);
+  world.Wipe(wiped);
+  EXPECT_FALSE(world.Write(wiped, retry));
+  ASSERT_TRUE(world.RunUntil([&] { return world.IsSettled(); }));
+  EXPECT_FALSE(world.Write(wiped, retry));
+  EXPECT_TRUE(ValuesOf(world.Get(wiped, "k", Level::kAll).value()).empty());
+}
+
+TEST(EventualRetry, ANextReplicaDoesNotRepeatAPutWhoseDeleteWasPurged) {
+  World world(WithLongRetries({.nodes = 3, .replicas = 2}));
+  const std::vector<NodeId> current = world.ReplicasOf("k");
+  std::vector<NodeId> others = world.Members();
+  std::erase_if(others, [&](NodeId id) { return std::ranges::count(current, id) > 0; });
+  const NodeId next = others.front();
+  eventual::WriteRequest retry = RetryOfAPurgedPut(world);
+  retry.target.level = Level::kOne;
+  world.Isolate(next);
+  world.EditMap([](placement::ClusterMap& map) { map.keyspaces.front().options.replicas = 3; });
+  ASSERT_TRUE(world.RunUntil([&] { return world.map().eventual.next.has_value(); }));
+  world.node(next).Tell(std::make_shared<placement::ClusterMap>(world.map()));
+  world.node(next).driver().Write(retry, [](const Result<state::Written>&) {});
+  world.node(next).Wake();
+  world.Run(20);
+  world.Heal();
+  ASSERT_TRUE(world.RunUntil([&] { return world.IsSettled(); }));
+  EXPECT_FALSE(world.Write(next, retry));
+  EXPECT_TRUE(ValuesOf(world.Get(next, "k", Level::kAll).value()).empty());
+}
+
+TEST(EventualRetry, AWipedReplicaPassesARetriedPutOn) {
   World world({});
   const NodeId wiped = world.ReplicasOf("k").back();
-  eventual::WriteRequest put{.target = {kKeyspace, Level::kAll}, .key = "k", .value = "old"};
-  put.order.stamp_min = world.node(wiped).stamp();
-  ASSERT_TRUE(world.Write(wiped, put));
-  ASSERT_TRUE(world.Delete(wiped, "k", Level::kAll));
-  ASSERT_TRUE(world.RunUntil([&] { return world.Totals().tombstones == 0; }, 2'000));
+  eventual::WriteRequest retry{.target = {kKeyspace, Level::kQuorum}, .key = "k", .value = "new"};
+  retry.order.stamp_min = world.node(wiped).stamp();
+  retry.order.replay = true;
   world.Wipe(wiped);
-  put.order.replay = true;
-  EXPECT_FALSE(world.Write(wiped, put));
-  ASSERT_TRUE(world.RunUntil([&] { return world.IsSettled(); }));
-  EXPECT_TRUE(ValuesOf(world.Get(wiped, "k", Level::kAll).value()).empty());
+  EXPECT_TRUE(world.Write(wiped, retry));
+  EXPECT_EQ(ValuesOf(world.Get(wiped, "k", Level::kQuorum).value()), std::vector<Bytes>{"new"});
 }
 
 TEST(EventualRetry, AtVersion2TheOnlyReplicaDoesNotRepeatAPutThatAFormerOneHandedOver) {
