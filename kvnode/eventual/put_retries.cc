@@ -75,7 +75,7 @@ void LocatePut(Context& context, RecentPuts& recent, Scope scope, const WriteReq
   const auto search = std::make_shared<Search>(Search{replicas.size(), {}, std::move(done)});
   if (!context.layout->map().eventual.strays) {
     if (!context.no_strays_since) {
-      search->doubt = "a node that is down, or a move, leaves open who holds copies of its key";
+      search->doubt = "not every node has confirmed yet that it holds no old copy of its key";
     }
   } else if (context.layout->MayHaveStrays(scope)) {
     search->doubt = "a former replica of its key has not handed over its data yet";

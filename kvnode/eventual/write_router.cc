@@ -14,8 +14,8 @@
 namespace metaring::eventual {
 namespace {
 
-constexpr const char* kDamagedSiblings =
-    "the key's siblings have a wrong checksum on every replica that could take the put; restore "
+constexpr const char* kDamagedEverywhere =
+    "the key's record has a wrong checksum on every replica that could take the put; restore "
     "any missing nodes, or delete the key first";
 
 bool Lists(const std::vector<NodeId>& nodes, NodeId node) {
@@ -135,7 +135,8 @@ bool WriteRouter::MayCoordinate(NodeId node, Scope scope, const WriteRequest& wr
 }
 
 bool WriteRouter::WouldHideDamage(Scope scope, const WriteRequest& write) {
-  if (!write.value || !context_.layout->Find(scope.keyspace)->HasSiblings()) return false;
+  const bool adds_sibling = write.value && context_.layout->Find(scope.keyspace)->HasSiblings();
+  if (!adds_sibling && !IsRetriedLwwPut(write)) return false;
   Replica& replica = context_.replicas.Of(scope);
   if (!context_.replicas.LoadOrDiscard(replica, write.key).was_damaged) return false;
   context_.FillIfComplete(replica);  // the only replica has nobody to wait for
@@ -172,13 +173,14 @@ void WriteRouter::Route(Routed routed) {
     return routed.done(Fail(refusals.Explain(context_, *write.target.level, tally, false)));
   }
   if (!routed.damaged.empty() && routed.misdirected.empty())
-    return routed.done(Fail(ErrorCode::kCorrupt, kDamagedSiblings));
+    return routed.done(Fail(ErrorCode::kCorrupt, kDamagedEverywhere));
   if (routed.misdirected.empty() && !routed.full.empty())
     return routed.done(Fail(OutOfSpace(**keyspace, routed.full)));
   if (IsRetriedLwwPut(write)) {
-    return routed.done(Fail(ErrorCode::kUnavailable,
-                            "a retried put needs a replica that is neither new nor being refilled, "
-                            "and none is reachable; try again"));
+    return routed.done(
+        Fail(ErrorCode::kUnavailable,
+             "a retried put needs a replica that is neither new nor being refilled, "
+             "and none has taken it; try again, and run `kvctl doctor` if this lasts"));
   }
   if (routed.misdirected.empty()) {
     return routed.done(Fail(ErrorCode::kUnavailable,
@@ -287,8 +289,8 @@ void WriteRouter::Serve(Caller caller, ForwardRequest& request) {
     return context_.exchange.Reply(caller, ForwardReply{.misdirected = true}, 0);
   }
   if (WouldHideDamage(*scope, write)) {
-    return context_.exchange.Reply(caller,
-                                   ToForwardReply(Fail(ErrorCode::kCorrupt, kDamagedSiblings)), 0);
+    return context_.exchange.Reply(
+        caller, ToForwardReply(Fail(ErrorCode::kCorrupt, kDamagedEverywhere)), 0);
   }
   Coordinate(*scope, {std::move(write), [this, caller](Result<state::Written> written) {
                         context_.exchange.Reply(caller, ToForwardReply(std::move(written)), 0);

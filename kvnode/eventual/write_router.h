@@ -46,7 +46,8 @@ class WriteRouter {
   // retried lww put needs a current and intact one: any other may not know which tombstones were
   // purged, and would bring back a deleted value.
   bool MayCoordinate(NodeId node, Scope scope, const WriteRequest& write) const;
-  // A put here would replace the marker of damaged siblings, which may exist nowhere else.
+  // A put here would replace the marker of a damaged record that may exist nowhere else: siblings,
+  // or a write that is newer than the retried one.
   bool WouldHideDamage(Scope scope, const WriteRequest& write);
   // This node is a replica of `scope`.
   void Coordinate(Scope scope, Routed routed);

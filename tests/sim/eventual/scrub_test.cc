@@ -190,6 +190,23 @@ TEST(EventualScrub, APutDoesNotHideThatAllSiblingsAreDamaged) {
   }
 }
 
+TEST(EventualScrub, ARetriedPutDoesNotReplaceADamagedTombstone) {
+  World world(WithoutScrub({.nodes = 1, .replicas = 1}));
+  eventual::WriteRequest put{.target = {kKeyspace, Level::kAll}, .key = "key", .value = "old"};
+  put.order.stamp_min = world.node(kScrubbed).stamp();
+  ASSERT_TRUE(world.Write(kScrubbed, put));
+  ASSERT_TRUE(world.Delete(kScrubbed, "key", Level::kAll));
+  Damage(world, kScrubbed, Defect::kValue);
+  put.order.replay = true;
+  for (int attempt = 0; attempt < 2; ++attempt) {
+    const auto retried = world.Write(kScrubbed, put);
+    ASSERT_FALSE(retried);
+    EXPECT_EQ(retried.error().code, ErrorCode::kCorrupt) << retried.error().message;
+    world.Run(100);
+  }
+  EXPECT_TRUE(world.Put(kScrubbed, "key", "new", Level::kAll));
+}
+
 TEST(EventualScrub, APutGoesToTheReplicaWithIntactSiblings) {
   World world(WithoutScrub({.conflict = placement::Conflict::kSiblings}));
   ASSERT_TRUE(world.Put(kScrubbed, "key", "v", Level::kAll));
