@@ -15,7 +15,7 @@ metaring_library(metaring_ctl_store
           cluster/ring.cc cluster/ring_picture.cc cluster/status_report.cc
           cluster/upgrade.cc cluster/versions.cc
           cluster/movement_plan.cc cluster/movement_wait.cc cluster/node_commands.cc
-          cluster/policy.cc cluster/policy_text.cc cluster/removal_check.cc
+          cluster/policy.cc cluster/policy_text.cc cluster/rebuild_check.cc cluster/removal_check.cc
           cluster/recover.cc cluster/recovery_plan.cc cluster/recovery_run.cc
           copy/eventual_sink.cc copy/part_reader.cc copy/record_sink.cc copy/unfinished_keyspace.cc
           data/eventual_access.cc data/session_file.cc

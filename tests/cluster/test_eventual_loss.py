@@ -4,9 +4,11 @@
 
 import shutil
 
-from eventual_harness import ALL, ONE, EventualTest, records, target
+from eventual_harness import ALL, EVENTUAL, ONE, EventualTest, records, target
 from harness import main, wait_until
 from kv_wire import Refused
+
+DAMAGED, REFILLING = 7, 4  # fields of NodeStatusReply and EventualStatus
 
 
 class Loss(EventualTest):
@@ -60,6 +62,24 @@ class Loss(EventualTest):
         self.node(2).await_said('now serve the data that is left')
         self.await_readable(True)
         self.assertEqual(self.read(1, 'single'), kept)
+
+    def test_cluster_wait_returns_only_when_a_wiped_node_is_rebuilt(self):
+        self.start()
+        paths = self.fill('paths')
+        self.kvctl('keyspace', 'create', 'strong')
+        self.kvctl('put', 'strong', 'key', 'value')
+        # A wipe that begins before the last one is repaired loses the majority.
+        for number in (3, 2, 1):
+            self.wipe(number)
+            self.assertNotIn('not checked', self.kvctl('cluster', 'wait'))
+            with self.node(number).connect() as client:
+                status = client.call('node_status', {})
+            self.assertEqual((status[DAMAGED], status[EVENTUAL][REFILLING]), (0, 0))
+        self.assertEqual(self.read(1, 'paths', ALL), paths)
+        self.assertIn('value', self.kvctl('get', 'strong', 'key'))
+
+        self.node(3).kill()
+        self.assertIn('not checked, because they did not answer: 3', self.kvctl('cluster', 'wait'))
 
     def test_recover_removes_nodes_that_only_eventual_slots_wait_for(self):
         self.start(5)

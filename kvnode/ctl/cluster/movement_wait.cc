@@ -2,6 +2,7 @@
 #include "kvnode/ctl/cluster/movement_wait.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <chrono>
@@ -13,6 +14,7 @@
 #include "kvnode/client/remote/remote_admin.h"
 #include "kvnode/ctl/cluster/ask_nodes.h"
 #include "kvnode/ctl/cluster/progress_bar.h"
+#include "kvnode/ctl/cluster/rebuild_check.h"
 #include "kvnode/ctl/note.h"
 
 namespace metaring::ctl {
@@ -34,8 +36,12 @@ class MovementWait {
   Status Run() {
     for (;;) {
       const auto began = WaitClock::now();
-      const std::optional<uint64_t> left = Poll();
-      const Result<bool> done = IsDone(left);
+      std::optional<uint64_t> left = Poll();
+      Result<bool> done = IsDone(left);
+      if (done && *done && leaving_.empty()) {
+        left = rebuilds_.Count(options_, map_);
+        done = left == 0;
+      }
       if (done && !*done) {
         Report(left);
         // Finding the leader takes a connection to every node, which a busy cluster feels.
@@ -45,7 +51,9 @@ class MovementWait {
       }
       if (done) bar_.Show(0);
       bar_.EndLine();
-      return done ? Status() : Fail(done.error());
+      if (!done) return Fail(done.error());
+      if (!rebuilds_.unchecked().empty()) NoteUnchecked();
+      return {};
     }
   }
 
@@ -103,6 +111,15 @@ class MovementWait {
     return are_removed;
   }
 
+  void NoteUnchecked() const {
+    std::vector<uint64_t> ids;
+    for (const NodeId node : rebuilds_.unchecked()) ids.push_back(node.value());
+    PrintNote(
+        fmt::format("the replicas on these nodes were not checked, because they did not "
+                    "answer: {}",
+                    fmt::join(ids, ", ")));
+  }
+
   void Report(std::optional<uint64_t> left) {
     if (!left) return;
     // Right after a change of the map no group is known to match it yet.
@@ -122,6 +139,7 @@ class MovementWait {
   client::ClusterMap map_;
   const std::vector<NodeId> leaving_;
   std::optional<NodeId> leader_;
+  RebuildCheck rebuilds_;
   ProgressBar bar_{"groups"};
   int64_t reported_epoch_ = 0;
   uint64_t left_ = UINT64_MAX;

@@ -12,7 +12,8 @@
 
 namespace metaring::ctl {
 
-// Waits until the nodes `leaving` are removed or, without any, until every group matches the ring.
+// Waits until the nodes `leaving` are removed or, without any, until every group matches the ring
+// and the running nodes have rebuilt their replicas.
 // Only a map at least as new as `map` counts. It follows the map to new nodes, so `options` may
 // name only a node that is about to stop.
 // kConflict: the removal was cancelled. kUnavailable: nobody has led the map for two minutes.
