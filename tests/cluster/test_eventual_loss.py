@@ -3,12 +3,15 @@
 `status` and `doctor` say so, and the command that they name ends the incident."""
 
 import shutil
+import subprocess
 
 from eventual_harness import ALL, EVENTUAL, ONE, EventualTest, records, target
-from harness import main, wait_until
+from harness import COMMAND_SECONDS, main, wait_until
 from kv_wire import Refused
+from node_harness import KVCTL
 
 DAMAGED, REFILLING = 7, 4  # fields of NodeStatusReply and EventualStatus
+LONGER_THAN_A_POLL = 10  # seconds; kvctl tries a node for three
 
 
 class Loss(EventualTest):
@@ -80,6 +83,37 @@ class Loss(EventualTest):
 
         self.node(3).kill()
         self.assertIn('not checked, because they did not answer: 3', self.kvctl('cluster', 'wait'))
+
+    def test_cluster_wait_tells_who_answers_at_the_address_of_a_wiped_node(self):
+        self.start()
+        self.kvctl('cluster', 'wait')
+        node = self.node(3)
+        config, peer_address = node.config.read_text(), node.node_address
+
+        def restart_empty(old, new):
+            node.kill()
+            shutil.rmtree(node.directory / 'data', ignore_errors=True)
+            self.assertIn(old, config)
+            node.config.write_text(config.replace(old, new))
+            node.start()
+        others = [self.node(1), self.node(2)]
+        restart_empty('start_alone = false', 'start_alone = true')
+        self.assertIn('node 3 now belongs to another cluster',
+                      self.kvctl('cluster', 'wait', at=others, status=1))
+        restart_empty('id = 3', 'id = 9')
+        self.assertIn('did not answer: 3', self.kvctl('cluster', 'wait', at=others))
+
+        # The others cannot readmit it at this port. A node that was seen empty must come back.
+        restart_empty(peer_address, '127.0.0.1:0')
+        waiting = subprocess.Popen([KVCTL, 'cluster', 'wait', *self.connection_options(others)],
+                                   stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        self.addCleanup(waiting.kill)
+        self.assertIn(' left', waiting.stdout.readline())
+        node.kill()
+        self.assertRaises(subprocess.TimeoutExpired, waiting.wait, LONGER_THAN_A_POLL)
+        node.config.write_text(config)
+        node.start()
+        self.assertIn('All replicas are in place', waiting.communicate(timeout=COMMAND_SECONDS)[0])
 
     def test_recover_removes_nodes_that_only_eventual_slots_wait_for(self):
         self.start(5)

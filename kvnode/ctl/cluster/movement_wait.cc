@@ -2,10 +2,10 @@
 #include "kvnode/ctl/cluster/movement_wait.h"
 
 #include <fmt/format.h>
-#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <chrono>
+#include <set>
 #include <string>
 #include <thread>
 #include <utility>
@@ -27,6 +27,13 @@ constexpr std::chrono::seconds kLeaderlessMax{120};
 constexpr std::chrono::seconds kSlowLeaderMax{15};
 constexpr std::chrono::seconds kStalledAfter{60};
 
+std::string Listed(const std::set<NodeId>& nodes) {
+  std::string list;
+  for (const NodeId node : nodes)
+    list += fmt::format("{}{}", list.empty() ? "" : ", ", node.value());
+  return list;
+}
+
 class MovementWait {
  public:
   MovementWait(const client::RemoteOptions& options, client::ClusterMap map,
@@ -38,10 +45,7 @@ class MovementWait {
       const auto began = WaitClock::now();
       std::optional<uint64_t> left = Poll();
       Result<bool> done = IsDone(left);
-      if (done && *done && leaving_.empty()) {
-        left = rebuilds_.Count(options_, map_);
-        done = left == 0;
-      }
+      if (done && *done && leaving_.empty()) done = AreRebuilt(left);
       if (done && !*done) {
         Report(left);
         // Finding the leader takes a connection to every node, which a busy cluster feels.
@@ -52,7 +56,10 @@ class MovementWait {
       if (done) bar_.Show(0);
       bar_.EndLine();
       if (!done) return Fail(done.error());
-      if (!rebuilds_.unchecked().empty()) NoteUnchecked();
+      if (!rebuilds_.unchecked().empty()) {
+        PrintNote("the replicas on these nodes were not checked, because they did not answer: " +
+                  Listed(rebuilds_.unchecked()));
+      }
       return {};
     }
   }
@@ -111,13 +118,14 @@ class MovementWait {
     return are_removed;
   }
 
-  void NoteUnchecked() const {
-    std::vector<uint64_t> ids;
-    for (const NodeId node : rebuilds_.unchecked()) ids.push_back(node.value());
-    PrintNote(
-        fmt::format("the replicas on these nodes were not checked, because they did not "
-                    "answer: {}",
-                    fmt::join(ids, ", ")));
+  // Sets `left` to the replicas that are not.
+  Result<bool> AreRebuilt(std::optional<uint64_t>& left) {
+    ASSIGN_OR_RETURN(left, rebuilds_.Count(options_, map_));
+    if (left != 0) return false;
+    // Asking can take seconds, in which a node may have been readmitted at another address.
+    const int64_t checked_epoch = map_.epoch;
+    left = Poll();
+    return left == 0 && map_.epoch == checked_epoch;
   }
 
   void Report(std::optional<uint64_t> left) {
@@ -130,9 +138,11 @@ class MovementWait {
     if (WaitClock::now() < moved_at_ + kStalledAfter) return;
     moved_at_ = WaitClock::time_point::max() - kStalledAfter;
     bar_.EndLine();
-    PrintNote(
-        "no group has finished moving for a minute; `kvctl status` shows nodes that are down or "
-        "full. A group that has lost its majority needs `kvctl cluster recover`");
+    const std::set<NodeId>& nodes = rebuilds_.rebuilding();
+    PrintNote(fmt::format(
+        "no group has finished moving for a minute{}; `kvctl doctor` shows nodes that are down or "
+        "full, and what to do about slots that have lost their majority or their data",
+        nodes.empty() ? "" : ", and these nodes are not rebuilt yet: " + Listed(nodes)));
   }
 
   const client::RemoteOptions& options_;

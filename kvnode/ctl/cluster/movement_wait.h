@@ -16,7 +16,8 @@ namespace metaring::ctl {
 // and the running nodes have rebuilt their replicas.
 // Only a map at least as new as `map` counts. It follows the map to new nodes, so `options` may
 // name only a node that is about to stop.
-// kConflict: the removal was cancelled. kUnavailable: nobody has led the map for two minutes.
+// kConflict: the removal was cancelled, or a node is in another cluster. kUnavailable: nobody has
+// led the map for two minutes.
 Status AwaitMovement(const client::RemoteOptions& options, client::ClusterMap map,
                      std::vector<NodeId> leaving = {});
 

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "kvnode/ctl/cluster/rebuild_check.h"
 
-#include <algorithm>
+#include <fmt/format.h>
+
 #include <map>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -46,43 +48,69 @@ Result<uint64_t> CountOn(client::RemoteCluster& node, const client::ClusterMap& 
   return missing.size() + (is_opening_eventual_store ? 1 : 0);
 }
 
+struct Answer {
+  std::optional<uint64_t> left{};  // nothing: the node is not there, or did not say
+  bool is_in_another_cluster = false;
+};
+
+Answer AnswerOf(client::RemoteCluster& node, NodeId id, const client::ClusterMap& map,
+                const std::set<GroupId>& assigned) {
+  const Result<uint64_t> left = CountOn(node, map, assigned);
+  const auto hello = node.nodes().hello();
+  if (!hello || std::cmp_not_equal(hello->node_id, id.value())) return {};
+  if (!hello->cluster_id.empty() && hello->cluster_id != map.cluster_id) {
+    return {.is_in_another_cluster = true};
+  }
+  if (left) return {*left};
+  const bool is_starting =
+      hello->cluster_id.empty() || left.error().code == ErrorCode::kUnavailable;
+  return is_starting ? Answer{1} : Answer();
+}
+
 }  // namespace
 
-uint64_t RebuildCheck::Count(const client::RemoteOptions& options, const client::ClusterMap& map) {
-  const std::set<NodeId> before = std::exchange(rebuilding_, {});
-  std::vector<client::ClusterNode> nodes = NodesOf(map);
-  std::erase_if(nodes, [&](const client::ClusterNode& node) {
-    return node.out || (!before.empty() && !before.contains(node.id));
-  });
+Result<uint64_t> RebuildCheck::Count(const client::RemoteOptions& options,
+                                     const client::ClusterMap& map) {
+  std::vector<client::ClusterNode> all = NodesOf(map);
+  std::erase_if(all, [](const client::ClusterNode& node) { return node.out; });
+  // Asking every node at each poll would burden a large cluster.
+  std::vector<client::ClusterNode> known = all;
+  std::erase_if(known, [this](const auto& node) { return !rebuilding_.contains(node.id); });
+  ASSIGN_OR_RETURN(const uint64_t left, Ask(options, map, known));
+  if (left > 0) return left;
+  return Ask(options, map, all);
+}
+
+Result<uint64_t> RebuildCheck::Ask(const client::RemoteOptions& options,
+                                   const client::ClusterMap& map,
+                                   const std::vector<client::ClusterNode>& nodes) {
   std::map<NodeId, std::set<GroupId>> assigned = AssignedGroups(map);
   for (const client::ClusterNode& node : nodes) assigned.try_emplace(node.id);
   // Until it is readmitted, a node with an empty disk is in no cluster.
   client::ClusterMap of_any_cluster = map;
   of_any_cluster.cluster_id.clear();
+  std::vector<Answer> answers(nodes.size());
+  AskNodes(options, of_any_cluster, nodes, [&](size_t i, client::RemoteCluster& node) {
+    answers[i] = AnswerOf(node, nodes[i].id, map, assigned.at(nodes[i].id));
+    return Status();
+  });
 
-  std::vector<uint64_t> counts(nodes.size());
-  const auto ask = [&](size_t i, client::RemoteCluster& node) -> Status {
-    const Result<uint64_t> count = CountOn(node, map, assigned.at(nodes[i].id));
-    const auto hello = node.nodes().hello();
-    if (!hello || (!hello->cluster_id.empty() && hello->cluster_id != map.cluster_id)) {
-      return Fail(ErrorCode::kUnavailable, "no node of this cluster answers there");
-    }
-    const bool is_busy = !count && count.error().code == ErrorCode::kDeadlineExceeded;
-    const bool is_starting =
-        !count && (hello->cluster_id.empty() || count.error().code == ErrorCode::kUnavailable);
-    if (!count && !is_starting && !(is_busy && before.contains(nodes[i].id))) {
-      return Fail(count.error());
-    }
-    counts[i] = count.value_or(1);
-    return {};
-  };
-  const std::vector<Status> outcomes = AskNodes(options, of_any_cluster, nodes, ask);
-
+  const std::set<NodeId> before = std::exchange(rebuilding_, {});
+  unchecked_.clear();
   uint64_t total = 0;
   for (size_t i = 0; i < nodes.size(); ++i) {
-    if (!outcomes[i]) unchecked_.insert(nodes[i].id);
-    if (counts[i] > 0) rebuilding_.insert(nodes[i].id);
-    total += counts[i];
+    const NodeId id = nodes[i].id;
+    if (answers[i].is_in_another_cluster) {
+      return Fail(ErrorCode::kConflict,
+                  fmt::format("node {} now belongs to another cluster, so its replicas are not "
+                              "rebuilt; if it lost its disk, stop it, set node.start_alone to "
+                              "false, and start it on an empty data directory",
+                              id.value()));
+    }
+    const uint64_t left = answers[i].left.value_or(before.contains(id) ? 1 : 0);
+    if (left > 0) rebuilding_.insert(id);
+    if (left == 0 && !answers[i].left) unchecked_.insert(id);
+    total += left;
   }
   return total;
 }

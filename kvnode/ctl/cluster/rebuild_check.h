@@ -8,6 +8,7 @@
 
 #include <cstdint>
 #include <set>
+#include <vector>
 
 #include "kvnode/client/cluster_info.h"
 #include "kvnode/client/remote/remote_cluster.h"
@@ -16,13 +17,19 @@ namespace metaring::ctl {
 
 class RebuildCheck {
  public:
-  // The replicas that are left. A node that is still starting counts as one. It asks the nodes that
-  // had some left at the last call or, if there were none, all that are not out.
-  uint64_t Count(const client::RemoteOptions& options, const client::ClusterMap& map);
-  // The nodes that could not be asked.
+  // The replicas that are left on the nodes that are not out. A node counts as one while it is
+  // starting, and if it stops answering before it has finished. 0 is always the result of asking
+  // all of them. kConflict: a node has become a member of another cluster.
+  Result<uint64_t> Count(const client::RemoteOptions& options, const client::ClusterMap& map);
+
+  const std::set<NodeId>& rebuilding() const { return rebuilding_; }
+  // The other nodes that did not answer.
   const std::set<NodeId>& unchecked() const { return unchecked_; }
 
  private:
+  Result<uint64_t> Ask(const client::RemoteOptions& options, const client::ClusterMap& map,
+                       const std::vector<client::ClusterNode>& nodes);
+
   std::set<NodeId> rebuilding_;
   std::set<NodeId> unchecked_;
 };
