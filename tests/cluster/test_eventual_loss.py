@@ -2,6 +2,7 @@
 """The runbooks for eventual slots whose replicas are gone: reads fail with the cause, `health`,
 `status` and `doctor` say so, and the command that they name ends the incident."""
 
+import contextlib
 import shutil
 import subprocess
 
@@ -11,7 +12,7 @@ from kv_wire import Refused
 from node_harness import KVCTL
 
 DAMAGED, REFILLING = 7, 4  # fields of NodeStatusReply and EventualStatus
-LONGER_THAN_A_POLL = 10  # seconds; kvctl tries a node for three
+SHORTER_THAN_A_POLL, LONGER_THAN_A_POLL = 1.5, 10  # seconds; kvctl tries a node for three
 
 
 class Loss(EventualTest):
@@ -98,8 +99,12 @@ class Loss(EventualTest):
             node.start()
         others = [self.node(1), self.node(2)]
         restart_empty('start_alone = false', 'start_alone = true')
-        self.assertIn('node 3 now belongs to another cluster',
-                      self.kvctl('cluster', 'wait', at=others, status=1))
+        self.assertIn('different clusters',
+                      self.kvctl('cluster', 'wait', at=[node, *others], status=1))
+        for alone in ('start_alone = true\nid = 3', 'start_alone = true\nid = 1'):
+            restart_empty('start_alone = false\nring_size = 1\nid = 3', alone)
+            self.assertIn('another cluster answers in place of node 3',
+                          self.kvctl('cluster', 'wait', at=others, status=1))
         restart_empty('id = 3', 'id = 9')
         self.assertIn('did not answer: 3', self.kvctl('cluster', 'wait', at=others))
 
@@ -114,6 +119,20 @@ class Loss(EventualTest):
         node.config.write_text(config)
         node.start()
         self.assertIn('All replicas are in place', waiting.communicate(timeout=COMMAND_SECONDS)[0])
+
+    def test_cluster_wait_ends_while_settings_change_and_a_node_is_down(self):
+        self.start()
+        self.kvctl('cluster', 'wait')
+        self.node(3).kill()
+        waiting = subprocess.Popen([KVCTL, 'cluster', 'wait', *self.connection_options()],
+                                   stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        self.addCleanup(waiting.kill)
+        for rate in range(10, 50):
+            self.kvctl('cluster', 'set', 'move-rate', f'{rate}M')
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                waiting.wait(SHORTER_THAN_A_POLL)
+                break
+        self.assertEqual(waiting.poll(), 0)
 
     def test_recover_removes_nodes_that_only_eventual_slots_wait_for(self):
         self.start(5)

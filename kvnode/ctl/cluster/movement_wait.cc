@@ -41,6 +41,7 @@ class MovementWait {
       : options_(options), map_(std::move(map)), leaving_(std::move(leaving)) {}
 
   Status Run() {
+    if (leaving_.empty()) RETURN_IF_ERROR(rebuilds_.Start(options_, map_));
     for (;;) {
       const auto began = WaitClock::now();
       std::optional<uint64_t> left = Poll();
@@ -123,9 +124,9 @@ class MovementWait {
     ASSIGN_OR_RETURN(left, rebuilds_.Count(options_, map_));
     if (left != 0) return false;
     // Asking can take seconds, in which a node may have been readmitted at another address.
-    const int64_t checked_epoch = map_.epoch;
+    const std::vector<client::ClusterNode> checked = map_.nodes;
     left = Poll();
-    return left == 0 && map_.epoch == checked_epoch;
+    return left && map_.nodes == checked;
   }
 
   void Report(std::optional<uint64_t> left) {

@@ -16,6 +16,10 @@
 namespace metaring::ctl {
 namespace {
 
+constexpr const char* kIfItStartedAlone =
+    "if a node lost its disk, stop it, set node.start_alone to false, and start it with its old "
+    "node.id on an empty data directory";
+
 // The strong groups that the ring assigns to each node.
 std::map<NodeId, std::set<GroupId>> AssignedGroups(const client::ClusterMap& map) {
   const placement::Ring ring(map);
@@ -48,6 +52,17 @@ Result<uint64_t> CountOn(client::RemoteCluster& node, const client::ClusterMap& 
   return missing.size() + (is_opening_eventual_store ? 1 : 0);
 }
 
+bool IsInAnotherCluster(const std::optional<client::NodeHello>& hello,
+                        const client::ClusterMap& map) {
+  return hello && !hello->cluster_id.empty() && hello->cluster_id != map.cluster_id;
+}
+
+// Until it is readmitted, a node with an empty disk is in no cluster, and must be asked as such.
+client::ClusterMap OfAnyCluster(client::ClusterMap map) {
+  map.cluster_id.clear();
+  return map;
+}
+
 struct Answer {
   std::optional<uint64_t> left{};  // nothing: the node is not there, or did not say
   bool is_in_another_cluster = false;
@@ -57,10 +72,8 @@ Answer AnswerOf(client::RemoteCluster& node, NodeId id, const client::ClusterMap
                 const std::set<GroupId>& assigned) {
   const Result<uint64_t> left = CountOn(node, map, assigned);
   const auto hello = node.nodes().hello();
+  if (IsInAnotherCluster(hello, map)) return {.is_in_another_cluster = true};
   if (!hello || std::cmp_not_equal(hello->node_id, id.value())) return {};
-  if (!hello->cluster_id.empty() && hello->cluster_id != map.cluster_id) {
-    return {.is_in_another_cluster = true};
-  }
   if (left) return {*left};
   const bool is_starting =
       hello->cluster_id.empty() || left.error().code == ErrorCode::kUnavailable;
@@ -68,6 +81,34 @@ Answer AnswerOf(client::RemoteCluster& node, NodeId id, const client::ClusterMap
 }
 
 }  // namespace
+
+Status RebuildCheck::Start(const client::RemoteOptions& options, const client::ClusterMap& map) {
+  const std::vector<client::ClusterNode> nodes = NodesOf(map);
+  const client::ClusterMap of_any_cluster = OfAnyCluster(map);
+  const std::vector<client::Endpoint>& endpoints = options.nodes.endpoints;
+  std::vector<Result<client::RemoteOptions>> to;
+  to.reserve(endpoints.size() + nodes.size());
+  for (const auto& endpoint : endpoints) to.emplace_back(OptionsOfEndpoint(options, endpoint));
+  for (const auto& node : nodes) to.push_back(OptionsOfNode(options, of_any_cluster, node));
+  std::vector<std::optional<client::NodeHello>> hellos(to.size());
+  AskEach(to, [&](size_t i, client::RemoteCluster& node) -> Status {
+    const auto health = client::RemoteAdmin(node).HealthCheck(node.DefaultDeadline());
+    hellos[i] = node.nodes().hello();
+    return health ? Status() : Fail(health.error());
+  });
+  for (size_t i = 0; i < endpoints.size(); ++i) {
+    if (!IsInAnotherCluster(hellos[i], map)) continue;
+    return Fail(ErrorCode::kConflict,
+                fmt::format("the endpoints belong to different clusters; {}", kIfItStartedAlone));
+  }
+  for (size_t i = 0; i < nodes.size(); ++i) {
+    const std::optional<client::NodeHello>& hello = hellos[endpoints.size() + i];
+    if (hello && hello->cluster_id.empty() && std::cmp_equal(hello->node_id, nodes[i].id.value())) {
+      rebuilding_.insert(nodes[i].id);
+    }
+  }
+  return {};
+}
 
 Result<uint64_t> RebuildCheck::Count(const client::RemoteOptions& options,
                                      const client::ClusterMap& map) {
@@ -86,11 +127,8 @@ Result<uint64_t> RebuildCheck::Ask(const client::RemoteOptions& options,
                                    const std::vector<client::ClusterNode>& nodes) {
   std::map<NodeId, std::set<GroupId>> assigned = AssignedGroups(map);
   for (const client::ClusterNode& node : nodes) assigned.try_emplace(node.id);
-  // Until it is readmitted, a node with an empty disk is in no cluster.
-  client::ClusterMap of_any_cluster = map;
-  of_any_cluster.cluster_id.clear();
   std::vector<Answer> answers(nodes.size());
-  AskNodes(options, of_any_cluster, nodes, [&](size_t i, client::RemoteCluster& node) {
+  AskNodes(options, OfAnyCluster(map), nodes, [&](size_t i, client::RemoteCluster& node) {
     answers[i] = AnswerOf(node, nodes[i].id, map, assigned.at(nodes[i].id));
     return Status();
   });
@@ -102,10 +140,8 @@ Result<uint64_t> RebuildCheck::Ask(const client::RemoteOptions& options,
     const NodeId id = nodes[i].id;
     if (answers[i].is_in_another_cluster) {
       return Fail(ErrorCode::kConflict,
-                  fmt::format("node {} now belongs to another cluster, so its replicas are not "
-                              "rebuilt; if it lost its disk, stop it, set node.start_alone to "
-                              "false, and start it on an empty data directory",
-                              id.value()));
+                  fmt::format("a node of another cluster answers in place of node {}; {}",
+                              id.value(), kIfItStartedAlone));
     }
     const uint64_t left = answers[i].left.value_or(before.contains(id) ? 1 : 0);
     if (left > 0) rebuilding_.insert(id);
