@@ -102,6 +102,8 @@ bool Core::NeedsTick() const {
   if (commit_ < log_.last_index() || leading_->transfer_to != NodeId() || !QuorumSupports()) {
     return true;
   }
+  const Member* const self = configurations_.latest().Find(host_->self);
+  if (write_ack_ == WriteAck::kAllInSync && self != nullptr && !self->in_sync) return true;
   return std::any_of(leading_->members.begin(), leading_->members.end(),
                      [this](const Progress& member) { return !IsIdle(member); });
 }

@@ -95,10 +95,13 @@ void Core::WantInSync() {
   std::vector<Member> members = configurations_.latest().members();
   bool changed = false;
   for (Member& member : members) {
+    if (member.role != MemberRole::kVoter) continue;
+    // The leader has no Progress. It never leaves the set, but may have been elected outside it.
     const Progress* progress = FindMember(member.node);
-    if (progress == nullptr || member.role != MemberRole::kVoter) continue;
-    const bool away = progress->behind_ticks >= host_->options.election_ticks;
-    const bool back = !away && progress->match() >= commit_ && progress->match() > LogIndex(0);
+    const bool away =
+        progress != nullptr && progress->behind_ticks >= host_->options.election_ticks;
+    const LogIndex match = MatchOf(member.node);
+    const bool back = !away && match >= commit_ && match > LogIndex(0);
     if (member.in_sync ? away : back) {
       member.in_sync = !member.in_sync;
       changed = true;

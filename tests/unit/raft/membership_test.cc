@@ -333,6 +333,19 @@ TEST(RaftInSync, ASilentVoterLeavesTheSetByAnEntryAndReturnsWhenItHasCaughtUp) {
   EXPECT_EQ(cluster.at(3).applied().values.size(), 1u);
 }
 
+// Until it returns, the last other voter in the set can neither leave it nor be removed.
+TEST(RaftInSync, AVoterThatIsElectedOutsideTheSetReturnsToIt) {
+  InSync group;
+  Cluster& cluster = group.cluster;
+  cluster.at(1).ProposeConfiguration(Configuration({Voter(1), Voter(2), Voter(3, false)}));
+  cluster.Settle();
+  ASSERT_TRUE(cluster.at(1).core().TransferLeadership(NodeId(3)));
+  cluster.Settle();
+  ASSERT_EQ(cluster.at(3).core().role(), Role::kLeader);
+  group.TickAndFollow(60);
+  EXPECT_EQ(cluster.at(1).core().configuration(), Configuration({Voter(1), Voter(2), Voter(3)}));
+}
+
 // Were the new set in force for entries before it, one could be acknowledged that a voter lacks
 // which every later leader takes for in sync.
 TEST(RaftInSync, ASmallerSetCountsOnlyForEntriesFromItsOwnOn) {
