@@ -18,7 +18,7 @@ metaring_library(metaring_client
           wire/wire_eventual.cc wire/wire_recovery.cc
           wire/wire_history.cc embedded/embedded_history.cc
           remote/remote_watch.cc wire/wire_watch.cc embedded/salvage.cc staging.cc
-          remote/remote_snapshots.cc
+          remote/remote_snapshots.cc remote/seed_check.cc
   DEPS metaring_base metaring_fiber metaring_rpc metaring_log metaring_store metaring_state
        metaring_placement metaring_wire metaring_lease metaring_wire_lease
        metaring_wire_history metaring_wire_snapshot

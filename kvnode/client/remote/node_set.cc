@@ -307,6 +307,15 @@ void NodeSet::SetSeeds(const std::vector<Endpoint>& seeds) {
   if (any_gone) TakeMembers();
 }
 
+std::vector<Endpoint> NodeSet::seeds() const {
+  const MutexLock lock(mutex_);
+  std::vector<Endpoint> seeds;
+  for (const auto& [number, node] : nodes_) {
+    if (node.is_seed) seeds.push_back(node.endpoint);
+  }
+  return seeds;
+}
+
 void NodeSet::SetMembers(const std::vector<Member>& members) {
   const MutexLock lock(mutex_);
   if (closed_) return;

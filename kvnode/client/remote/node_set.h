@@ -95,6 +95,8 @@ class NodeSet {
 
   // --- which node ---
 
+  std::vector<Endpoint> seeds() const;
+
   // A connection to ask on: null when the set is being closed.
   struct Pick {
     std::shared_ptr<rpc::Channel> channel;

@@ -8,6 +8,7 @@
 #include "kvnode/base/check.h"
 #include "kvnode/client/remote/await.h"
 #include "kvnode/client/remote/hedged_reads.h"
+#include "kvnode/client/remote/seed_check.h"
 #include "kvnode/client/remote/typed_call.h"
 
 namespace metaring::client {
@@ -32,8 +33,8 @@ RemoteCluster::TimePoint RemoteCluster::DefaultDeadline() const {
 }
 
 Result<NodeHello> RemoteCluster::Connect(std::chrono::milliseconds deadline) {
-  const auto ask = [&nodes = *nodes_, end = std::chrono::steady_clock::now() +
-                                            deadline](HedgedReads::Done<bool> ended) {
+  const TimePoint end = std::chrono::steady_clock::now() + deadline;
+  const auto ask = [&nodes = *nodes_, end](HedgedReads::Done<bool> ended) {
     return BeginCall(
         nodes, kHealthCheck, wire::HealthCheckRequest(), Repeatable::kAlways, end,
         [](const wire::HealthCheckReply&) -> Result<bool> { return true; }, std::move(ended));
@@ -44,6 +45,7 @@ Result<NodeHello> RemoteCluster::Connect(std::chrono::milliseconds deadline) {
   }));
   const std::optional<NodeHello> hello = nodes_->hello();
   CHECK(hello);
+  RETURN_IF_ERROR(CheckSeedsAgree(*this, *hello, end));
   return *hello;
 }
 

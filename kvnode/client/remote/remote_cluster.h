@@ -48,8 +48,8 @@ class RemoteCluster {
   // Connects when something is asked. kInvalidArgument for options and certificates.
   static Result<std::unique_ptr<RemoteCluster>> Open(const RemoteOptions& options);
 
-  // Asks for `hello`'s answer, so that what is wrong with addresses or certificates is told at
-  // once. kUnavailable; kFormatMismatch and kin when it is no node, or of another cluster.
+  // Connects now, to report wrong addresses or certificates early. kUnavailable: no node answers.
+  // kFormatMismatch: it is not a node, is in another cluster, or the seeds disagree (seed_check.h).
   Result<NodeHello> Connect(std::chrono::milliseconds deadline);
 
   NodeSet& nodes() { return *nodes_; }

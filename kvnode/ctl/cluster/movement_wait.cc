@@ -41,7 +41,7 @@ class MovementWait {
       : options_(options), map_(std::move(map)), leaving_(std::move(leaving)) {}
 
   Status Run() {
-    if (leaving_.empty()) RETURN_IF_ERROR(rebuilds_.Start(options_, map_));
+    if (leaving_.empty()) rebuilds_.Start(options_, map_);
     for (;;) {
       const auto began = WaitClock::now();
       std::optional<uint64_t> left = Poll();

@@ -82,32 +82,20 @@ Answer AnswerOf(client::RemoteCluster& node, NodeId id, const client::ClusterMap
 
 }  // namespace
 
-Status RebuildCheck::Start(const client::RemoteOptions& options, const client::ClusterMap& map) {
+void RebuildCheck::Start(const client::RemoteOptions& options, const client::ClusterMap& map) {
   const std::vector<client::ClusterNode> nodes = NodesOf(map);
-  const client::ClusterMap of_any_cluster = OfAnyCluster(map);
-  const std::vector<client::Endpoint>& endpoints = options.nodes.endpoints;
-  std::vector<Result<client::RemoteOptions>> to;
-  to.reserve(endpoints.size() + nodes.size());
-  for (const auto& endpoint : endpoints) to.emplace_back(OptionsOfEndpoint(options, endpoint));
-  for (const auto& node : nodes) to.push_back(OptionsOfNode(options, of_any_cluster, node));
-  std::vector<std::optional<client::NodeHello>> hellos(to.size());
-  AskEach(to, [&](size_t i, client::RemoteCluster& node) -> Status {
+  std::vector<std::optional<client::NodeHello>> hellos(nodes.size());
+  AskNodes(options, OfAnyCluster(map), nodes, [&](size_t i, client::RemoteCluster& node) -> Status {
     const auto health = client::RemoteAdmin(node).HealthCheck(node.DefaultDeadline());
     hellos[i] = node.nodes().hello();
     return health ? Status() : Fail(health.error());
   });
-  for (size_t i = 0; i < endpoints.size(); ++i) {
-    if (!IsInAnotherCluster(hellos[i], map)) continue;
-    return Fail(ErrorCode::kConflict,
-                fmt::format("the endpoints belong to different clusters; {}", kIfItStartedAlone));
-  }
   for (size_t i = 0; i < nodes.size(); ++i) {
-    const std::optional<client::NodeHello>& hello = hellos[endpoints.size() + i];
+    const std::optional<client::NodeHello>& hello = hellos[i];
     if (hello && hello->cluster_id.empty() && std::cmp_equal(hello->node_id, nodes[i].id.value())) {
       rebuilding_.insert(nodes[i].id);
     }
   }
-  return {};
 }
 
 Result<uint64_t> RebuildCheck::Count(const client::RemoteOptions& options,

@@ -18,8 +18,7 @@ namespace metaring::ctl {
 class RebuildCheck {
  public:
   // Notes the nodes that are in no cluster, so that they count even if they stop soon.
-  // kConflict: an endpoint of `options` is in another cluster, so `map` may be the wrong one.
-  Status Start(const client::RemoteOptions& options, const client::ClusterMap& map);
+  void Start(const client::RemoteOptions& options, const client::ClusterMap& map);
   // The replicas that are left on the nodes that are not out. A node counts as one while it is
   // starting, and if it stops answering before it has finished. 0 is always the result of asking
   // all of them. kConflict: a node has become a member of another cluster.

@@ -29,6 +29,7 @@ from .node_list import (Endpoint, Entry, find_nodes, may_change, parse_entries, 
 from .retry import AttemptFailed, Repeatable, Retry
 from .ring import Ring
 from .router import Place, Router, endpoint_of
+from .seed_check import check_seeds_agree
 from .wire.kv import constants, ttypes
 
 CONNECTIONS_MAX = 16
@@ -446,7 +447,7 @@ class NodeSet:
         try:
             connection = Connection(endpoint, self._config, context, connect_by)
             try:
-                self._greet(connection, connect_by)
+                self._greet(connection, connect_by, deadline)
             except AttemptFailed:
                 connection.close()
                 raise
@@ -459,19 +460,23 @@ class NodeSet:
             raise
         return connection
 
-    def _greet(self, connection: Connection, deadline: float) -> None:
+    def _greet(self, connection: Connection, connect_by: float, deadline: float) -> None:
         with self._lock:
-            cluster_id = self._cluster_id
+            cluster_id, seeds, context = self._cluster_id, self._seeds, self._context
         request = ttypes.HelloRequest(
             version_min=constants.PROTOCOL_VERSION_MIN, version_max=constants.PROTOCOL_VERSION,
             cluster_id=cluster_id or None, client_name=self._client_name)
         try:
-            reply = connection.call('hello', request, deadline)
+            reply = connection.call('hello', request, connect_by)
         except AttemptFailed as failure:
             failure.elsewhere = True
             failure.error = greeting_refused(failure.error)
             raise
         check_hello(reply, connection.endpoint, cluster_id)
+        if not cluster_id:
+            check_seeds_agree(connection, seeds,
+                              lambda seed, end: Connection(seed, self._config, context, end),
+                              connect_by, deadline)
         with self._lock:
             self._cluster_id = self._cluster_id or reply.cluster_id
             self.own_name = reply.peer_name or ''
