@@ -3,10 +3,11 @@
 `status` and `doctor` say so, and the command that they name ends the incident."""
 
 import contextlib
+import os
 import shutil
 import subprocess
 
-from eventual_harness import ALL, EVENTUAL, ONE, EventualTest, records, target
+from eventual_harness import ALL, EVENTUAL, ONE, EventualTest, records, target, when_available
 from harness import COMMAND_SECONDS, main, wait_until
 from kv_wire import Refused
 from node_harness import KVCTL
@@ -119,6 +120,31 @@ class Loss(EventualTest):
         node.config.write_text(config)
         node.start()
         self.assertIn('All replicas are in place', waiting.communicate(timeout=COMMAND_SECONDS)[0])
+
+    def test_cluster_wait_goes_on_if_a_node_dies_while_it_is_refilled(self):
+        self.start()
+        self.create('large', '--placement', 'key')
+        self.write(1, 'large', {f'key-{n}': os.urandom(200_000) for n in range(300)}, ALL)
+        self.kvctl('cluster', 'set', 'move-rate', '1M')
+        self.kvctl('cluster', 'wait')
+        self.wipe(3)
+        node = self.node(3)
+
+        def refilling():
+            with node.connect() as client:
+                status = when_available(lambda: client.call('node_status', {}))
+            return status.get(EVENTUAL, {}).get(REFILLING)
+        wait_until(refilling, 'the node is being refilled')
+        waiting = subprocess.Popen([KVCTL, 'cluster', 'wait', *self.connection_options()],
+                                   stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        self.addCleanup(waiting.kill)
+        self.assertIn(' left', waiting.stdout.readline())
+        node.kill()
+        self.assertRaises(subprocess.TimeoutExpired, waiting.wait, 2 * LONGER_THAN_A_POLL)
+        self.kvctl('cluster', 'set', 'move-rate', '64M')
+        node.start()
+        self.assertIn('All replicas are in place', waiting.communicate(timeout=COMMAND_SECONDS)[0])
+        self.assertEqual(refilling(), 0)
 
     def test_cluster_wait_ends_while_settings_change_and_a_node_is_down(self):
         self.start()

@@ -23,6 +23,7 @@ namespace {
 using WaitClock = std::chrono::steady_clock;
 
 constexpr std::chrono::milliseconds kMovementPollEvery{300};
+constexpr std::chrono::seconds kObserveEvery{5};
 constexpr std::chrono::seconds kLeaderlessMax{120};
 constexpr std::chrono::seconds kSlowLeaderMax{15};
 constexpr std::chrono::seconds kStalledAfter{60};
@@ -41,8 +42,8 @@ class MovementWait {
       : options_(options), map_(std::move(map)), leaving_(std::move(leaving)) {}
 
   Status Run() {
-    if (leaving_.empty()) rebuilds_.Start(options_, map_);
     for (;;) {
+      if (leaving_.empty()) ObserveRebuildsIfDue();
       const auto began = WaitClock::now();
       std::optional<uint64_t> left = Poll();
       Result<bool> done = IsDone(left);
@@ -66,6 +67,15 @@ class MovementWait {
   }
 
  private:
+  // This asks every node, so it takes at most a fifth of the time.
+  void ObserveRebuildsIfDue() {
+    const auto began = WaitClock::now();
+    if (began < observe_at_) return;
+    rebuilds_.Observe(options_, map_);
+    const auto ended = WaitClock::now();
+    observe_at_ = ended + std::max<WaitClock::duration>(kObserveEvery, 4 * (ended - began));
+  }
+
   // The groups that do not match the ring, if the leader of the map answers. Renews the map.
   std::optional<uint64_t> Poll() {
     std::vector<client::ClusterNode> nodes = NodesOf(map_);
@@ -157,6 +167,7 @@ class MovementWait {
   WaitClock::time_point led_at_ = WaitClock::now();
   WaitClock::time_point epoch_at_;
   WaitClock::time_point moved_at_;
+  WaitClock::time_point observe_at_;
 };
 
 }  // namespace

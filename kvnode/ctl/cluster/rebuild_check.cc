@@ -80,28 +80,41 @@ Answer AnswerOf(client::RemoteCluster& node, NodeId id, const client::ClusterMap
   return is_starting ? Answer{1} : Answer();
 }
 
+// Nothing: that node did not say.
+std::optional<bool> IsRebuilding(client::RemoteCluster& node, NodeId id,
+                                 const client::ClusterMap& map) {
+  const auto hello = node.Connect(kAskNodeMax);
+  if (!hello || std::cmp_not_equal(hello->node_id, id.value())) return std::nullopt;
+  if (hello->cluster_id != map.cluster_id) return true;
+  const auto status = client::RemoteAdmin(node).GetNodeStatus(node.DefaultDeadline());
+  if (!status) return std::nullopt;
+  return status->damaged > 0 || (status->eventual && status->eventual->incoming > 0);
+}
+
+std::vector<client::ClusterNode> NodesNotOut(const client::ClusterMap& map) {
+  std::vector<client::ClusterNode> nodes = NodesOf(map);
+  std::erase_if(nodes, [](const client::ClusterNode& node) { return node.out; });
+  return nodes;
+}
+
 }  // namespace
 
-void RebuildCheck::Start(const client::RemoteOptions& options, const client::ClusterMap& map) {
-  const std::vector<client::ClusterNode> nodes = NodesOf(map);
-  std::vector<std::optional<client::NodeHello>> hellos(nodes.size());
-  AskNodes(options, OfAnyCluster(map), nodes, [&](size_t i, client::RemoteCluster& node) -> Status {
-    const auto health = client::RemoteAdmin(node).HealthCheck(node.DefaultDeadline());
-    hellos[i] = node.nodes().hello();
-    return health ? Status() : Fail(health.error());
+void RebuildCheck::Observe(const client::RemoteOptions& options, const client::ClusterMap& map) {
+  const std::vector<client::ClusterNode> nodes = NodesNotOut(map);
+  std::vector<std::optional<bool>> answers(nodes.size());
+  AskNodes(options, OfAnyCluster(map), nodes, [&](size_t i, client::RemoteCluster& node) {
+    answers[i] = IsRebuilding(node, nodes[i].id, map);
+    return Status();
   });
   for (size_t i = 0; i < nodes.size(); ++i) {
-    const std::optional<client::NodeHello>& hello = hellos[i];
-    if (hello && hello->cluster_id.empty() && std::cmp_equal(hello->node_id, nodes[i].id.value())) {
-      rebuilding_.insert(nodes[i].id);
-    }
+    if (answers[i] == true) rebuilding_.insert(nodes[i].id);
+    if (answers[i] == false) rebuilding_.erase(nodes[i].id);
   }
 }
 
 Result<uint64_t> RebuildCheck::Count(const client::RemoteOptions& options,
                                      const client::ClusterMap& map) {
-  std::vector<client::ClusterNode> all = NodesOf(map);
-  std::erase_if(all, [](const client::ClusterNode& node) { return node.out; });
+  const std::vector<client::ClusterNode> all = NodesNotOut(map);
   // Asking every node at each poll would burden a large cluster.
   std::vector<client::ClusterNode> known = all;
   std::erase_if(known, [this](const auto& node) { return !rebuilding_.contains(node.id); });

@@ -17,8 +17,8 @@ namespace metaring::ctl {
 
 class RebuildCheck {
  public:
-  // Notes the nodes that are in no cluster, so that they count even if they stop soon.
-  void Start(const client::RemoteOptions& options, const client::ClusterMap& map);
+  // Records which nodes are empty or rebuilding now, so that they count even if they stop later.
+  void Observe(const client::RemoteOptions& options, const client::ClusterMap& map);
   // The replicas that are left on the nodes that are not out. A node counts as one while it is
   // starting, and if it stops answering before it has finished. 0 is always the result of asking
   // all of them. kConflict: a node has become a member of another cluster.
