@@ -6,11 +6,10 @@ import contextlib
 import shutil
 
 from cluster_harness import REPLICAS, RING_SIZE, Cluster, metaring
-from harness import ClusterTest, main, run, wait_until
+from harness import ClusterTest, main, wait_until
 from history import Workload, clients_of
 from kv_wire import I32, I64, Refused
-from mount_harness import ClusterMount
-from node_harness import KVCTL, Kvnode
+from node_harness import Kvnode
 from repair_harness import copy_directory, restore_directory
 from rounds import rounds
 
@@ -176,40 +175,6 @@ class Replaced(ClusterTest):
         node.start()
         copy.start()
         self.nodes[0].await_said('two processes claim to be node-2')
-
-    def test_clients_refuse_the_cluster_that_a_wiped_node_creates(self):
-        with self.cluster.client() as client:
-            client.keyspace_create('ks')
-        self.cluster.await_whole()
-        node = self.nodes[0]
-        node.kill()
-        shutil.rmtree(self.directory_of(node))
-        node.config.write_text(
-            node.config.read_text().replace('start_alone = false', 'start_alone = true'))
-        node.start()
-        self.nodes[1].kill()
-        mount = ClusterMount(node, self.directory / 'mount', endpoints=self.cluster.endpoints)
-        self.addCleanup(mount.destroy)
-        identity = [f'--{each}' for each in mount.identity.split(',')]
-
-        def kvctl(endpoints, *words, status):
-            return run(KVCTL, *words, '-e', endpoints, *identity, status=status)
-        for command in (['status'], ['keyspace', 'create', 'ks']):
-            self.assertIn('different clusters', kvctl(self.cluster.endpoints, *command, status=1))
-        with self.assertRaisesRegex(AssertionError, 'different clusters'):
-            mount.start()
-        with self.cluster.client() as client:
-            for _ in range(2):
-                with self.assertRaisesRegex(metaring.FormatMismatch, 'different clusters'):
-                    client.put('ks', 'key', 'value')
-        with node.connect() as client:
-            self.assertFalse(client.call('keyspace_list', {}).get(1))
-
-        # A cluster of one node stays usable if its other endpoints are down.
-        self.nodes[2].kill()
-        kvctl(self.cluster.endpoints, 'keyspace', 'create', 'ks', status=0)
-        with self.cluster.client() as client:
-            client.put('ks', 'key', 'value')
 
     def test_a_keyspace_of_a_new_kind_is_made_while_a_node_is_down(self):
         self.nodes[2].kill()

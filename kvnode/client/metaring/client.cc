@@ -85,7 +85,7 @@ Result<HealthStatus> Client::HealthCheck() {
 }
 
 Result<ClusterHealth> Client::CheckCluster() {
-  RETURN_IF_ERROR(core_->CheckProcess());
+  RETURN_IF_ERROR(core_->CheckProcessAndSeeds());
   client::RemoteCluster& cluster = core_->cluster();
   ASSIGN_OR_RETURN(const client::HealthReport report,
                    RemoteAdmin(cluster).CheckCluster(cluster.DefaultDeadline()));
@@ -97,6 +97,15 @@ Result<std::map<std::string, int64_t>> Client::Stats() {
   RETURN_IF_ERROR(core_->CheckProcess());
   client::RemoteCluster& cluster = core_->cluster();
   return RemoteAdmin(cluster).Stats(cluster.DefaultDeadline());
+}
+
+Status ClientCore::CheckProcessAndSeeds() {
+  RETURN_IF_ERROR(CheckProcess());
+  if (seeds_agree_ || !cluster_->options().nodes.cluster_id.empty()) return {};
+  if (cluster_->nodes().seeds().size() < 2) return {};
+  RETURN_IF_ERROR(cluster_->Connect(cluster_->deadline()));
+  seeds_agree_ = true;
+  return {};
 }
 
 std::shared_ptr<client::RemoteKv> ClientCore::OpenKv(const client::KeyspaceInfo& info,
@@ -111,7 +120,7 @@ std::shared_ptr<client::RemoteKv> ClientCore::OpenKv(const client::KeyspaceInfo&
 }
 
 Result<Keyspace> Client::OpenKeyspace(const std::string& name) {
-  RETURN_IF_ERROR(core_->CheckProcess());
+  RETURN_IF_ERROR(core_->CheckProcessAndSeeds());
   client::RemoteCluster& cluster = core_->cluster();
   ASSIGN_OR_RETURN(const client::KeyspaceInfo info,
                    RemoteAdmin(cluster).FindKeyspace(name, cluster.DefaultDeadline()));
@@ -119,7 +128,7 @@ Result<Keyspace> Client::OpenKeyspace(const std::string& name) {
 }
 
 Status Client::CreateKeyspace(const std::string& name, const KeyspaceProperties& properties) {
-  RETURN_IF_ERROR(core_->CheckProcess());
+  RETURN_IF_ERROR(core_->CheckProcessAndSeeds());
   client::RemoteCluster& cluster = core_->cluster();
   ASSIGN_OR_RETURN(const client::KeyspaceOptions options, OptionsOf(properties));
   const auto made = RemoteAdmin(cluster).CreateKeyspace(name, options, cluster.DefaultDeadline());
@@ -129,7 +138,7 @@ Status Client::CreateKeyspace(const std::string& name, const KeyspaceProperties&
 
 Status Client::CreateEventualKeyspace(const std::string& name, const EventualProperties& eventual,
                                       const KeyspaceProperties& properties) {
-  RETURN_IF_ERROR(core_->CheckProcess());
+  RETURN_IF_ERROR(core_->CheckProcessAndSeeds());
   client::RemoteCluster& cluster = core_->cluster();
   ASSIGN_OR_RETURN(client::KeyspaceOptions options, OptionsOf(properties));
   options.mode = client::Mode::kEventual;
@@ -140,13 +149,13 @@ Status Client::CreateEventualKeyspace(const std::string& name, const EventualPro
 }
 
 Status Client::DropKeyspace(const std::string& name) {
-  RETURN_IF_ERROR(core_->CheckProcess());
+  RETURN_IF_ERROR(core_->CheckProcessAndSeeds());
   client::RemoteCluster& cluster = core_->cluster();
   return RemoteAdmin(cluster).DropKeyspace(name, cluster.DefaultDeadline());
 }
 
 Result<std::vector<std::string>> Client::ListKeyspaces() {
-  RETURN_IF_ERROR(core_->CheckProcess());
+  RETURN_IF_ERROR(core_->CheckProcessAndSeeds());
   client::RemoteCluster& cluster = core_->cluster();
   ASSIGN_OR_RETURN(const auto all,
                    RemoteAdmin(cluster).ListKeyspaces(cluster.DefaultDeadline(),

@@ -6,6 +6,7 @@
 
 #include <unistd.h>
 
+#include <atomic>
 #include <map>
 #include <memory>
 #include <string_view>
@@ -44,6 +45,8 @@ class ClientCore {
                 "this client was opened before fork() and cannot be used in the child process; "
                 "call Client::Open in the child");
   }
+  // For operations that choose the cluster: also compares the seeds, once (seed_check.h).
+  Status CheckProcessAndSeeds();
   // The handles of a keyspace share its read cache, so that each sees the writes of the others.
   std::shared_ptr<client::RemoteKv> OpenKv(const client::KeyspaceInfo& info,
                                            std::optional<state::CheckpointId> snapshot);
@@ -51,6 +54,7 @@ class ClientCore {
  private:
   const pid_t process_ = ::getpid();
   const std::unique_ptr<client::RemoteCluster> cluster_;
+  std::atomic<bool> seeds_agree_{false};
   Mutex mutex_;
   std::map<KeyspaceId, std::weak_ptr<client::RemoteKv>> caching_ GUARDED_BY(mutex_);
 };

@@ -29,7 +29,7 @@ Result<client::HistoryPage> FetchHistory(KeyspaceCore& core, const client::Histo
 }  // namespace
 
 Status Client::SetHistory(const std::string& name, const HistorySettings& settings) {
-  RETURN_IF_ERROR(core_->CheckProcess());
+  RETURN_IF_ERROR(core_->CheckProcessAndSeeds());
   client::RemoteAdmin admin(core_->cluster());
   const auto deadline = core_->cluster().DefaultDeadline();
   ASSIGN_OR_RETURN(const client::ClusterMap map, admin.GetClusterMap(deadline));

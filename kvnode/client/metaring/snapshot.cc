@@ -8,7 +8,7 @@ namespace metaring {
 namespace {
 
 Result<client::RemoteSnapshots> SnapshotsOf(ClientCore& core, const std::string& keyspace) {
-  RETURN_IF_ERROR(core.CheckProcess());
+  RETURN_IF_ERROR(core.CheckProcessAndSeeds());
   return client::RemoteSnapshots::Of(core.cluster(), keyspace);
 }
 

@@ -4,7 +4,9 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <atomic>
 #include <chrono>
+#include <memory>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -17,27 +19,44 @@
 namespace metaring::client {
 namespace {
 
-// These bound the delay for a real cluster of one node whose other seeds are silent.
-constexpr size_t kSeedsCheckedMax = 5;
+constexpr size_t kSeedsCheckedMax = 16;
 constexpr std::chrono::seconds kSeedAnswerMax{2};
 
-Result<ClusterMap> AskForMapOnce(NodeSet& nodes, std::optional<size_t> node,
-                                 RemoteCluster::TimePoint deadline) {
+// Asks each node set once, all in parallel, starting at `node`. A failure gives an empty map.
+std::vector<ClusterMap> AskForMaps(const std::vector<NodeSet*>& sets, std::optional<size_t> node,
+                                   RemoteCluster::TimePoint deadline) {
   const auto end = std::min(deadline, std::chrono::steady_clock::now() + kSeedAnswerMax);
-  return Await<ClusterMap>(nodes, [&](auto done) {
-    return BeginCall(
-        nodes, kClusterMap, wire::ClusterMapRequest(), Repeatable::kAlways, end,
-        [](wire::ClusterMapReply&& reply) { return client::FromWire(std::move(reply)); },
-        std::move(done), Route{.place = std::nullopt, .once = true, .node = node});
+  std::vector<ClusterMap> maps(sets.size());
+  std::atomic<size_t> pending(sets.size());
+  const Result<bool> asked = Await<bool>(*sets.front(), [&](auto done) {
+    for (size_t i = 0; i < sets.size(); ++i) {
+      BeginCall(
+          *sets[i], kClusterMap, wire::ClusterMapRequest(), Repeatable::kAlways, end,
+          [](wire::ClusterMapReply&& reply) { return client::FromWire(std::move(reply)); },
+          [&maps, &pending, i, done](Result<ClusterMap> map) {
+            if (map) maps[i] = *std::move(map);
+            if (--pending == 0) done(true);
+          },
+          Route{.place = std::nullopt, .once = true, .node = node});
+    }
   });
+  return asked ? maps : std::vector<ClusterMap>(sets.size());
 }
 
-Result<ClusterMap> MapOfSeed(NodeSetOptions options, const Endpoint& seed,
-                             RemoteCluster::TimePoint deadline) {
-  options.endpoints = {seed};
+Result<std::vector<ClusterMap>> MapsOfSeeds(NodeSetOptions options,
+                                            const std::vector<Endpoint>& seeds,
+                                            RemoteCluster::TimePoint deadline) {
   options.get_node_list = nullptr;
-  ASSIGN_OR_RETURN(const auto nodes, NodeSet::Open(std::move(options)));
-  return AskForMapOnce(*nodes, std::nullopt, deadline);
+  options.io_threads = 1;
+  std::vector<std::unique_ptr<NodeSet>> owned;
+  std::vector<NodeSet*> sets;
+  for (const Endpoint& seed : seeds) {
+    options.endpoints = {seed};
+    ASSIGN_OR_RETURN(auto nodes, NodeSet::Open(options));
+    sets.push_back(nodes.get());
+    owned.push_back(std::move(nodes));
+  }
+  return AskForMaps(sets, std::nullopt, deadline);
 }
 
 }  // namespace
@@ -45,22 +64,29 @@ Result<ClusterMap> MapOfSeed(NodeSetOptions options, const Endpoint& seed,
 Status CheckSeedsAgree(RemoteCluster& cluster, const NodeHello& hello,
                        RemoteCluster::TimePoint deadline) {
   const NodeSetOptions& options = cluster.options().nodes;
-  if (!options.cluster_id.empty() || hello.cluster_id.empty()) return {};
   std::vector<Endpoint> seeds = cluster.nodes().seeds();
-  if (seeds.size() < 2) return {};
-  const auto answering = cluster.nodes().Find(NodeId(static_cast<uint64_t>(hello.node_id)));
-  const Result<ClusterMap> own = AskForMapOnce(cluster.nodes(), answering, deadline);
-  if (!own || own->nodes.size() != 1) return {};
+  if (!options.cluster_id.empty() || seeds.size() < 2) return {};
+  const auto is_alone = [](const ClusterMap& map) { return map.nodes.size() == 1; };
+  std::vector<ClusterMap> own;
+  if (!hello.cluster_id.empty()) {
+    const auto answering = cluster.nodes().Find(NodeId(static_cast<uint64_t>(hello.node_id)));
+    own = AskForMaps({&cluster.nodes()}, answering, deadline);
+    if (!is_alone(own.front())) return {};
+  }
   seeds.resize(std::min(seeds.size(), kSeedsCheckedMax));
-  for (const Endpoint& seed : seeds) {
-    const Result<ClusterMap> other = MapOfSeed(options, seed, deadline);
-    if (!other || other->cluster_id == own->cluster_id || other->nodes.size() < 2) continue;
+  ASSIGN_OR_RETURN(const std::vector<ClusterMap> maps, MapsOfSeeds(options, seeds, deadline));
+  // If the first node is in no cluster, the client may adopt the cluster of any seed.
+  const std::vector<ClusterMap>& adopted = own.empty() ? maps : own;
+  const auto alone = std::ranges::find_if(adopted, is_alone);
+  if (alone == adopted.end()) return {};
+  for (size_t i = 0; i < seeds.size(); ++i) {
+    if (maps[i].cluster_id == alone->cluster_id || maps[i].nodes.size() < 2) continue;
     return Fail(ErrorCode::kFormatMismatch,
                 fmt::format("the endpoints belong to different clusters: {} is alone in cluster "
                             "{}, but {} is in cluster {}; if that node lost its disk, stop it, set "
                             "node.start_alone to false, and start it on an empty data directory",
-                            Escaped(own->nodes[0].name), Escaped(own->cluster_id), seed.ToString(),
-                            Escaped(other->cluster_id)));
+                            Escaped(alone->nodes[0].name), Escaped(alone->cluster_id),
+                            seeds[i].ToString(), Escaped(maps[i].cluster_id)));
   }
   return {};
 }

@@ -11,8 +11,8 @@
 
 namespace metaring::client {
 
-// kFormatMismatch: the node that sent `hello` is alone in its cluster, and another seed belongs to
-// a different cluster of several nodes. Seeds that do not answer are ignored.
+// kFormatMismatch: the client would adopt a cluster of one node, and a seed belongs to a different
+// cluster of several. `hello` is from the first node that answered. Silent seeds are ignored.
 Status CheckSeedsAgree(RemoteCluster& cluster, const NodeHello& hello,
                        RemoteCluster::TimePoint deadline);
 

@@ -82,6 +82,9 @@ Result<client::ClusterMap> Found(const client::RemoteOptions& options, const Clu
     say(fmt::format("cluster {} created on {}", Escaped(id), Escaped(hello.node_name)));
     return admin.GetClusterMap(cluster->DefaultDeadline());
   }
+  // This fails if the founder has created its cluster because it lost its disk.
+  ASSIGN_OR_RETURN(const auto with_all_endpoints, client::RemoteCluster::Open(options));
+  RETURN_IF_ERROR(with_all_endpoints->Connect(kFindMax));
   ASSIGN_OR_RETURN(client::ClusterMap map, admin.GetClusterMap(cluster->DefaultDeadline()));
   RETURN_IF_ERROR(AcceptExisting(map, hello, wanted));
   say(fmt::format("cluster {} already exists", Escaped(map.cluster_id)));

@@ -281,10 +281,16 @@ class NodeSet:
             raise AttemptFailed(DeadlineExceeded('timed out waiting for a free connection'))
         try:
             endpoint, first_choice = self._choose(route)
-            end = self._attempt_end(deadline, route, repeatable)
-            end = min(end, time.monotonic() + self._patience(patience, endpoint))
+
+            def end_from_now() -> float:
+                return min(self._attempt_end(deadline, route, repeatable),
+                           time.monotonic() + self._patience(patience, endpoint))
+            end = end_from_now()
             silence = self._silence_max(endpoint, route, patience)
+            checks_seeds = not self._cluster_id
             connection = self._take(endpoint, deadline, end, silence)
+            if checks_seeds:  # waiting for other seeds must not use up this node's time
+                end = end_from_now()
             try:
                 may_leave = repeatable is not Repeatable.IF_NOT_BEGUN
                 reply = exchange(connection, end, silence if may_leave else None)

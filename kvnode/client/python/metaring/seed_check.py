@@ -8,17 +8,16 @@ repaired. The other seeds reveal that case. The C++ client has the same check.
 
 import contextlib
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 from .connection import Connection
 from .errors import FormatMismatch
 from .node_list import Endpoint
+from .parallel import THREADS_MAX, run_parts
 from .retry import AttemptFailed
 from .wire.kv import ttypes
 
-# These bound the delay for a real cluster of one node whose other seeds are silent.
-_SEEDS_CHECKED_MAX = 5
 _SEED_ANSWER_SECONDS = 2.0
 
 
@@ -39,19 +38,22 @@ def check_seeds_agree(connection: Connection, seeds: Sequence[Endpoint],
     """AttemptFailed if the connected node is alone in its cluster, and another seed belongs to a
     different cluster of several nodes. That node must answer by `connect_by`. Other seeds are
     ignored if they do not answer well before `deadline`."""
-    others = [seed for seed in seeds if seed != connection.endpoint][:_SEEDS_CHECKED_MAX]
+    others = [seed for seed in seeds if seed != connection.endpoint][:THREADS_MAX]
     own = _map_of(connection, connect_by) if others else None
     if own is None or len(own.nodes or []) != 1:
         return
-    for seed in others:
-        now = time.monotonic()
-        end = now + min(_SEED_ANSWER_SECONDS, (deadline - now) / 2)
+    now = time.monotonic()
+    end = now + min(_SEED_ANSWER_SECONDS, (deadline - now) / 2)
+
+    def compare(seed: Endpoint) -> Iterable[Endpoint]:
         other = None
         with contextlib.suppress(AttemptFailed), contextlib.closing(connect(seed, end)) as to_seed:
             other = _map_of(to_seed, end)
-        if other is not None and other.cluster_id != own.cluster_id and len(other.nodes or []) > 1:
-            raise AttemptFailed(FormatMismatch(
-                f'the endpoints belong to different clusters: {connection.endpoint} is alone in '
-                f'cluster {own.cluster_id!r}, but {seed} is in cluster {other.cluster_id!r}; if '
-                'that node lost its disk, stop it, set node.start_alone to false, and start it on '
-                'an empty data directory'), said=True)
+        if other is None or other.cluster_id == own.cluster_id or len(other.nodes or []) < 2:
+            return ()
+        raise AttemptFailed(FormatMismatch(
+            f'the endpoints belong to different clusters: {connection.endpoint} is alone in '
+            f'cluster {own.cluster_id!r}, but {seed} is in cluster {other.cluster_id!r}; if that '
+            'node lost its disk, stop it, set node.start_alone to false, and start it on an empty '
+            'data directory'), said=True)
+    run_parts(others, compare)
