@@ -14,6 +14,19 @@ using state::Transaction;
 
 constexpr uint64_t kTransactionsMax = 1'000'000;  // of one client
 constexpr uint64_t kListsMax = 4;                 // of one transaction
+constexpr int64_t kCatchUpAfterNanos = 3'000'000'000;
+
+// A run fails unless every list is appended to soon after the healing. Random choices can miss one
+// for that long, so the clients turn to the missed lists halfway through that time.
+std::vector<Bytes> ListsToChange(const TxnWorld& world, int64_t now_ns) {
+  if (now_ns - kCatchUpAfterNanos < world.healed_at_ns) return world.lists;
+  std::vector<Bytes> missed = world.lists;
+  std::erase_if(missed, [&](const Bytes& key) {
+    const auto last = world.last_appends.find(key);
+    return last != world.last_appends.end() && last->second > world.healed_at_ns;
+  });
+  return missed.empty() ? world.lists : missed;
+}
 
 Op PutList(const Bytes& key, const List& list) {
   Op op;
@@ -125,7 +138,7 @@ void TxnClient::Change() {
   Transaction transaction;
   ListTransaction seen{.id = ++id_};
   Moved moved;
-  std::vector<Bytes> lists = world_.lists;
+  std::vector<Bytes> lists = ListsToChange(world_, Now());
   for (uint64_t left = random_.Below(std::min(kListsMax, lists.size()) + 1); left > 0; --left) {
     const auto chosen = lists.begin() + static_cast<ptrdiff_t>(random_.Below(lists.size()));
     const Bytes key = *chosen;
