@@ -20,6 +20,17 @@ constexpr Lag kGoodDisk{100'000, 300'000};
 constexpr uint64_t kNever = uint64_t{1} << 62;  // of calls of a disk
 constexpr size_t kVoters = 3;
 
+// In the configuration of any running replica.
+bool IsVoter(const SimCluster& cluster, NodeId id, GroupId group) {
+  const auto is_voter = [id](const strong::MemberStatus& member) {
+    return member.node == id && member.role == raft::MemberRole::kVoter;
+  };
+  return std::ranges::any_of(cluster.nodes, [&](const auto& each) {
+    const auto status = each.second->up() ? each.second->engine().Look(group) : std::nullopt;
+    return status && std::ranges::any_of(status->members, is_voter);
+  });
+}
+
 }  // namespace
 
 void Faults::Start() {
@@ -278,9 +289,13 @@ void Faults::RotBefore(SimNode& node, log::Lsn end) {
 }
 
 bool Faults::IsWhole(SimNode& node) const {
-  return node.up() && std::ranges::all_of(parts_.groups, [&node](GroupId group) {
+  return node.up() && std::ranges::all_of(parts_.groups, [&](GroupId group) {
            const auto status = node.engine().Look(group);
-           return status && !status->damaged && !status->installing;
+           if (!status || status->damaged || status->installing) return false;
+           // An old copy that lacked the group creates it empty. That replica cannot vote yet, but
+           // after a restart of the node it looks like the target of a move.
+           return status->last_index > raft::LogIndex() ||
+                  !IsVoter(parts_.cluster, node.id(), group);
          });
 }
 
