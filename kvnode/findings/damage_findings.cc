@@ -57,12 +57,13 @@ std::vector<Finding> DamageFindings(const NodeFacts& facts) {
                         "kvctl cluster resolve"});
   }
   if (const uint64_t count = DamagedReplicas(facts)) {
-    findings.push_back({Severity::kProblem, "damage",
-                        fmt::format("{} has {}", name, ReplicaCount(count, "damaged")),
-                        "they are rebuilt if most other replicas are intact; check for a failing "
-                        "disk or an old copy of the data directory on " +
-                            HostOf(facts.node),
-                        kKernelLog});
+    findings.push_back(
+        {Severity::kProblem, "damage",
+         fmt::format("{} has {}", name, ReplicaCount(count, "damaged")),
+         "they are rebuilt if most other replicas are intact; this is normal after a disk was "
+         "replaced, otherwise check for a failing disk or an old copy of the data directory on " +
+             HostOf(facts.node),
+         kKernelLog});
   }
   if (const uint64_t bytes = GaugeOf(facts, "metaring_store_set_aside_bytes")) {
     findings.push_back(

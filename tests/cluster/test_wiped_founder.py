@@ -8,7 +8,7 @@ import shutil
 import socket
 
 from cluster_harness import Cluster, metaring
-from harness import ClusterTest, main, run
+from harness import ClusterTest, main, run, wait_until
 from library_client import LibraryClient
 from mount_harness import ClusterMount
 from node_harness import KVCTL
@@ -68,6 +68,28 @@ class WipedFounder(ClusterTest):
         self.assert_refused(endpoints)
         self.assertIn(REFUSAL, run(KVCTL, '--config', self.config_of(endpoints), 'cluster', 'init',
                                    status=1))
+
+    def test_doctor_examines_the_old_cluster_and_names_the_wiped_node(self):
+        endpoints = [self.wiped.address, self.member.address]
+        for order in (endpoints, endpoints[::-1]):
+            report = json.loads(run(KVCTL, '--config', self.config_of(order), 'doctor', '-o',
+                                    'json', status=1))
+            found = [each for each in report['findings'] if each['check'] == 'endpoint']
+            self.assertEqual([each['text'].split()[0] for each in found], [self.wiped.address])
+            self.assertIn('node.start_alone', found[0]['advice'])
+
+    def test_it_logs_why_it_cannot_be_readmitted(self):
+        self.wiped.kill()
+        data, config = self.wiped.directory / 'data', self.wiped.config
+        shutil.rmtree(data)
+        data.mkdir()
+        (data / 'stray').touch()
+        config.write_text(config.read_text().replace('start_alone = true', 'start_alone = false'))
+        self.cluster.nodes[2].start()
+        self.wiped.start()
+        wait_until(lambda: 'it contains stray' in self.wiped.said(), 'the node logs the reason')
+        (data / 'stray').unlink()
+        self.cluster.await_whole()
 
     def test_dead_endpoints_do_not_hide_the_old_cluster(self):
         closed = [self.closed_port() for _ in range(5)]

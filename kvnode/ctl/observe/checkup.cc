@@ -70,7 +70,27 @@ bool IsInMap(const Checkup& checkup, const SeedFacts& seed) {
   });
 }
 
-// Of a node of the map its own facts speak.
+// Like the clients, this distrusts a cluster of one node: it may have been created by a wiped
+// member of the other cluster.
+bool IsBetterToExamine(const client::ClusterMap& map, const client::ClusterMap& chosen) {
+  if (map.cluster_id == chosen.cluster_id) return map.epoch > chosen.epoch;
+  return chosen.nodes.size() == 1 && map.nodes.size() > 1;
+}
+
+Finding OtherClusterFinding(const SeedFacts& seed, const client::ClusterMap& examined) {
+  const std::string where = seed.endpoint.ToString();
+  const bool may_be_wiped = IsBetterToExamine(examined, *seed.map);
+  return {
+      Severity::kProblem, "endpoint",
+      fmt::format("{} belongs to cluster {}, but other configured endpoints belong to cluster {}",
+                  where, Escaped(seed.map->cluster_id), Escaped(examined.cluster_id)),
+      may_be_wiped ? "if that node lost its disk, stop it, set node.start_alone to false, move "
+                     "its new data away and start it; otherwise remove that endpoint"
+                   : "list nodes of only one cluster in -e or the configuration",
+      "kvctl status -e " + where};
+}
+
+// An unreachable endpoint that is in the map is reported with the other nodes.
 void AddSeeds(const Checkup& checkup, std::vector<Finding>& to) {
   for (const SeedFacts& seed : checkup.seeds) {
     const std::string where = seed.endpoint.ToString();
@@ -88,13 +108,7 @@ void AddSeeds(const Checkup& checkup, std::vector<Finding>& to) {
            "add it to a cluster by its peer address, or create a cluster",
            checkup.map ? "kvctl cluster add HOST:7401" : "kvctl cluster init"});
     } else if (checkup.map && seed.map->cluster_id != checkup.map->cluster_id) {
-      to.push_back(
-          {Severity::kProblem, "endpoint",
-           fmt::format(
-               "{} belongs to cluster {}, but other configured endpoints belong to cluster {}",
-               where, Escaped(seed.map->cluster_id), Escaped(checkup.map->cluster_id)),
-           "list nodes of only one cluster in -e or the configuration",
-           "kvctl status -e " + where});
+      to.push_back(OtherClusterFinding(seed, *checkup.map));
     }
   }
 }
@@ -202,9 +216,7 @@ Result<Checkup> Examine(const client::RemoteOptions& options) {
   checkup.seeds = AskSeeds(options);
   for (const SeedFacts& seed : checkup.seeds) {
     if (!seed.map) continue;
-    const bool newer = !checkup.map || (seed.map->cluster_id == checkup.map->cluster_id &&
-                                        seed.map->epoch > checkup.map->epoch);
-    if (newer) checkup.map = seed.map;
+    if (!checkup.map || IsBetterToExamine(*seed.map, *checkup.map)) checkup.map = seed.map;
   }
   if (!checkup.map && checkup.seeds.size() > kAskedAtOnceMax) checkup.map = MapFromAny(options);
   if (!checkup.map) return checkup;

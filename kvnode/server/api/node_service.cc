@@ -136,7 +136,10 @@ Result<wire::AdoptReply> Adopt(const NodeFacts& facts, Membership& membership,
   whole.snapshot_keyspaces = std::move(request.snapshot_keyspaces);
   whole.pending_drops = std::move(request.pending_drops);
   ASSIGN_OR_RETURN(const cluster::ClusterState state, cluster::FromWire(std::move(whole)));
-  RETURN_IF_ERROR(membership.Adopt(state));
+  if (const Status joined = membership.Adopt(state); !joined) {
+    LogWarn("cluster", "cannot join the cluster: {}", joined.error().message);
+    return Fail(joined.error());
+  }
   return wire::AdoptReply();
 }
 

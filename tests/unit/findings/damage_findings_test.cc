@@ -25,6 +25,7 @@ TEST_F(DamagedNodes, DivergedReplicasAreNotSaidToBeRebuilt) {
   EXPECT_EQ(last_.command, "kvctl cluster resolve");
   nodes_[0].status->damaged = 3;
   EXPECT_EQ(Found().back(), "problem damage: node-1 has 1 damaged replica");
+  EXPECT_NE(last_.advice.find("normal after a disk was replaced"), std::string::npos);
 }
 
 TEST_F(DamagedNodes, ARecoveryIsAdvisedOnlyIfNothingElseCanRepairOldCopies) {
