@@ -90,6 +90,30 @@ Finding OtherClusterFinding(const SeedFacts& seed, const client::ClusterMap& exa
       "kvctl status -e " + where};
 }
 
+Finding NoClusterFinding(const Checkup& checkup, const SeedFacts& seed) {
+  const auto finding = [&](const char* advice, const char* command) -> Finding {
+    return {Severity::kProblem, "endpoint",
+            fmt::format("{} at {} is not in a cluster yet", Escaped(seed.hello.node_name),
+                        seed.endpoint.ToString()),
+            advice, command};
+  };
+  if (!checkup.map) {
+    return finding("add it to a cluster by its peer address, or create a cluster",
+                   "kvctl cluster init");
+  }
+  const bool is_member = std::ranges::any_of(checkup.nodes, [&](const NodeFacts& facts) {
+    return std::cmp_equal(facts.node.id.value(), seed.hello.node_id) &&
+           facts.node.name == seed.hello.node_name;
+  });
+  if (!is_member) {
+    return finding("add it to the cluster by its peer address", "kvctl cluster add HOST:7401");
+  }
+  return finding(
+      "this member has no data, and is readmitted when a majority of the nodes runs with theirs; "
+      "if most have lost it for good, read about `kvctl cluster recover`",
+      "man kvctl-cluster");
+}
+
 // An unreachable endpoint that is in the map is reported with the other nodes.
 void AddSeeds(const Checkup& checkup, std::vector<Finding>& to) {
   for (const SeedFacts& seed : checkup.seeds) {
@@ -102,11 +126,7 @@ void AddSeeds(const Checkup& checkup, std::vector<Finding>& to) {
                     "that machine",
                     "systemctl status metaring-node"});
     } else if (!seed.map) {
-      to.push_back(
-          {Severity::kProblem, "endpoint",
-           fmt::format("{} at {} is not in a cluster yet", Escaped(seed.hello.node_name), where),
-           "add it to a cluster by its peer address, or create a cluster",
-           checkup.map ? "kvctl cluster add HOST:7401" : "kvctl cluster init"});
+      to.push_back(NoClusterFinding(checkup, seed));
     } else if (checkup.map && seed.map->cluster_id != checkup.map->cluster_id) {
       to.push_back(OtherClusterFinding(seed, *checkup.map));
     }

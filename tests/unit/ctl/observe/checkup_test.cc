@@ -95,6 +95,26 @@ TEST_F(CheckupTest, EndpointsThatAreNotOfTheCluster) {
   EXPECT_EQ(Found(), (Findings{"problem endpoint", "problem endpoint", "warning endpoint"}));
 }
 
+TEST_F(CheckupTest, AdvisesANewClusterOnlyIfNoEndpointHasOne) {
+  SeedFacts& waiting = checkup_.seeds[2];
+  waiting.map.reset();
+  waiting.hello.node_id = 4;
+  waiting.hello.node_name = "node-4";
+  EXPECT_EQ(Found(), Findings{"problem endpoint"});
+  EXPECT_EQ(last_.advice, "add it to the cluster by its peer address");
+
+  waiting.hello.node_id = 3;
+  waiting.hello.node_name = "node-3";
+  EXPECT_EQ(Found(), Findings{"problem endpoint"});
+  EXPECT_NE(last_.advice.find("kvctl cluster recover"), std::string::npos) << last_.advice;
+
+  checkup_.map.reset();
+  checkup_.nodes.clear();
+  checkup_.seeds = {SeedFacts(waiting)};
+  EXPECT_EQ(Found(), Findings{"problem endpoint"});
+  EXPECT_EQ(last_.command, "kvctl cluster init");
+}
+
 TEST_F(CheckupTest, OwnCertificatesVersionsAndMounts) {
   checkup_.expiry->certificate_at = kToday + 86'400;
   EXPECT_EQ(Found(), Findings{"warning certificate"});
