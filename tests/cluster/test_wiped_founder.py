@@ -100,6 +100,12 @@ class WipedFounder(ClusterTest):
         waiting = self.cluster.start_node(self)
         self.assert_refused([waiting.address, self.wiped.address, self.member.address])
 
+    def test_init_warns_that_unreachable_endpoints_may_have_a_cluster(self):
+        waiting, closed = self.cluster.start_node(self), self.closed_port()
+        config = self.config_of([waiting.address, closed])
+        said = run(KVCTL, '--config', config, 'cluster', 'init', '--ring-size', 16)
+        self.assertIn(f'{closed} is unreachable', said)
+
     def test_a_cluster_of_one_is_usable_if_its_other_endpoints_are_dead(self):
         dead = [self.closed_port(), self.silent_port(), self.silent_port()]
         config = self.config_of([self.wiped.address, *dead])

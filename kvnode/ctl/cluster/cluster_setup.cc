@@ -10,6 +10,7 @@
 #include "kvnode/base/bytes.h"
 #include "kvnode/client/remote/remote_admin.h"
 #include "kvnode/ctl/cluster/ask_nodes.h"
+#include "kvnode/ctl/note.h"
 #include "kvnode/placement/slot.h"
 
 namespace metaring::ctl {
@@ -23,12 +24,14 @@ client::RemoteOptions OnlyEndpoint(client::RemoteOptions options, size_t index) 
   return options;
 }
 
-// Another endpoint that answers and is in a cluster. The founder that waits must not make a second
-// one: maybe it has lost its disk.
+// Fails if another endpoint is in a cluster: the first one may be a member that lost its disk.
+// An unreachable endpoint only causes a warning, because its node may be started and added later.
 Status RefuseSecond(const client::RemoteOptions& options) {
+  std::vector<std::string> unreachable;
   for (size_t i = 1; i < options.nodes.endpoints.size(); ++i) {
     ASSIGN_OR_RETURN(const auto other, client::RemoteCluster::Open(OnlyEndpoint(options, i)));
     const auto hello = other->Connect(kAskNodeMax);
+    if (!hello) unreachable.push_back(options.nodes.endpoints[i].ToString());
     if (!hello || hello->cluster_id.empty()) continue;
     return Fail(
         ErrorCode::kExists,
@@ -36,6 +39,12 @@ Status RefuseSecond(const client::RemoteOptions& options) {
                     "cluster, run `kvctl cluster add -e {}`",
                     options.nodes.endpoints[0].ToString(), options.nodes.endpoints[i].ToString(),
                     Escaped(hello->cluster_id), options.nodes.endpoints[i].ToString()));
+  }
+  for (const std::string& endpoint : unreachable) {
+    PrintNote(
+        fmt::format("{} is unreachable; if it already belongs to a cluster, this creates a "
+                    "second one, so run `kvctl doctor` once it is up, before you store data",
+                    endpoint));
   }
   return {};
 }

@@ -91,27 +91,42 @@ Finding OtherClusterFinding(const SeedFacts& seed, const client::ClusterMap& exa
 }
 
 Finding NoClusterFinding(const Checkup& checkup, const SeedFacts& seed) {
-  const auto finding = [&](const char* advice, const char* command) -> Finding {
+  const auto finding = [&](const std::string& advice, const char* command) -> Finding {
     return {Severity::kProblem, "endpoint",
             fmt::format("{} at {} is not in a cluster yet", Escaped(seed.hello.node_name),
                         seed.endpoint.ToString()),
             advice, command};
   };
   if (!checkup.map) {
-    return finding("add it to a cluster by its peer address, or create a cluster",
+    const auto is_unreachable = [](const SeedFacts& other) { return other.error.has_value(); };
+    if (std::ranges::any_of(checkup.seeds, is_unreachable)) {
+      return finding(
+          "do not create a cluster yet: the unreachable endpoints may have one; start their nodes",
+          "systemctl start metaring-node");
+    }
+    return finding("if your cluster exists, name one of its members with -e; otherwise create it",
                    "kvctl cluster init");
   }
-  const bool is_member = std::ranges::any_of(checkup.nodes, [&](const NodeFacts& facts) {
-    return std::cmp_equal(facts.node.id.value(), seed.hello.node_id) &&
-           facts.node.name == seed.hello.node_name;
-  });
-  if (!is_member) {
-    return finding("add it to the cluster by its peer address", "kvctl cluster add HOST:7401");
+  for (const NodeFacts& facts : checkup.nodes) {
+    const bool same_id = std::cmp_equal(facts.node.id.value(), seed.hello.node_id);
+    const bool same_name = facts.node.name == seed.hello.node_name;
+    if (same_id && same_name) {
+      return finding(
+          "it is a member that lost its data, and rejoins once a majority of intact nodes runs; "
+          "after a change of its peer address it needs `kvctl cluster add`; if most nodes lost "
+          "their data, read about `kvctl cluster recover`",
+          "man kvctl-cluster");
+    }
+    if (same_id || same_name) {
+      return finding(
+          fmt::format("it has the {} of node {} ({}); to rejoin as that node, it "
+                      "needs that id and that certificate name; to be added as a new "
+                      "node, it needs an unused id and name",
+                      same_id ? "id" : "name", facts.node.id.value(), Escaped(facts.node.name)),
+          "man kvnode.toml");
+    }
   }
-  return finding(
-      "this member has no data, and is readmitted when a majority of the nodes runs with theirs; "
-      "if most have lost it for good, read about `kvctl cluster recover`",
-      "man kvctl-cluster");
+  return finding("add it to the cluster by its peer address", "kvctl cluster add HOST:7401");
 }
 
 // An unreachable endpoint that is in the map is reported with the other nodes.

@@ -107,12 +107,33 @@ TEST_F(CheckupTest, AdvisesANewClusterOnlyIfNoEndpointHasOne) {
   waiting.hello.node_name = "node-3";
   EXPECT_EQ(Found(), Findings{"problem endpoint"});
   EXPECT_NE(last_.advice.find("kvctl cluster recover"), std::string::npos) << last_.advice;
+  EXPECT_NE(last_.advice.find("kvctl cluster add"), std::string::npos) << last_.advice;
 
   checkup_.map.reset();
   checkup_.nodes.clear();
   checkup_.seeds = {SeedFacts(waiting)};
   EXPECT_EQ(Found(), Findings{"problem endpoint"});
   EXPECT_EQ(last_.command, "kvctl cluster init");
+}
+
+TEST_F(CheckupTest, AdvisesNoNewClusterWhileAnEndpointIsUnreachable) {
+  checkup_.map.reset();
+  checkup_.nodes.clear();
+  for (SeedFacts& seed : checkup_.seeds) seed.map.reset();
+  checkup_.seeds[0].error = Error{ErrorCode::kUnavailable, "Connection refused"};
+  EXPECT_EQ(Found(), Findings(3, "problem endpoint"));
+  EXPECT_EQ(DoctorText(checkup_, FindingsOf(checkup_)).find("cluster init"), std::string::npos);
+}
+
+TEST_F(CheckupTest, NamesTheMemberWhoseIdOrNameANewNodeHas) {
+  SeedFacts& waiting = checkup_.seeds[2];
+  waiting.map.reset();
+  for (const auto& [id, name] : {std::pair(3, "other"), std::pair(4, "node-3")}) {
+    waiting.hello.node_id = id;
+    waiting.hello.node_name = name;
+    EXPECT_EQ(Found(), Findings{"problem endpoint"});
+    EXPECT_NE(last_.advice.find("node 3 (node-3)"), std::string::npos) << last_.advice;
+  }
 }
 
 TEST_F(CheckupTest, OwnCertificatesVersionsAndMounts) {
