@@ -107,26 +107,40 @@ Finding NoClusterFinding(const Checkup& checkup, const SeedFacts& seed) {
     return finding("if your cluster exists, name one of its members with -e; otherwise create it",
                    "kvctl cluster init");
   }
+  const auto has_same_id = [&](const NodeFacts& facts) {
+    return std::cmp_equal(facts.node.id.value(), seed.hello.node_id);
+  };
+  const auto has_same_name = [&](const NodeFacts& facts) {
+    return facts.node.name == seed.hello.node_name;
+  };
+  const auto overlap_with = [&](const NodeFacts& facts) {
+    return fmt::format("it has the {} of node {} ({})", has_same_id(facts) ? "id" : "name",
+                       facts.node.id.value(), Escaped(facts.node.name));
+  };
+  const NodeFacts* missing = nullptr;
   for (const NodeFacts& facts : checkup.nodes) {
-    const bool same_id = std::cmp_equal(facts.node.id.value(), seed.hello.node_id);
-    const bool same_name = facts.node.name == seed.hello.node_name;
-    if (same_id && same_name) {
-      return finding(
-          "it is a member that lost its data, and rejoins once a majority of intact nodes runs; "
-          "after a change of its peer address it needs `kvctl cluster add`; if most nodes lost "
-          "their data, read about `kvctl cluster recover`",
-          "man kvctl-cluster");
+    if (!has_same_id(facts) && !has_same_name(facts)) continue;
+    if (!facts.error && facts.node.address != seed.endpoint.ToString()) {
+      return finding(fmt::format("{}, which runs at {}; give it its own id and certificate",
+                                 overlap_with(facts), Escaped(facts.node.address)),
+                     "man kvnode.toml");
     }
-    if (same_id || same_name) {
-      return finding(
-          fmt::format("it has the {} of node {} ({}); to rejoin as that node, it "
-                      "needs that id and that certificate name; to be added as a new "
-                      "node, it needs an unused id and name",
-                      same_id ? "id" : "name", facts.node.id.value(), Escaped(facts.node.name)),
-          "man kvnode.toml");
-    }
+    missing = &facts;
   }
-  return finding("add it to the cluster by its peer address", "kvctl cluster add HOST:7401");
+  if (missing == nullptr) {
+    return finding("add it to the cluster by its peer address", "kvctl cluster add HOST:7401");
+  }
+  if (!has_same_id(*missing) || !has_same_name(*missing)) {
+    return finding(overlap_with(*missing) +
+                       "; give it that node's id and certificate to rejoin, or an unused id and "
+                       "name for `kvctl cluster replace`",
+                   "man kvnode.toml");
+  }
+  return finding(
+      "it is a member that lost its data, and rejoins once a majority of intact nodes runs; if it "
+      "has a new peer address, pass that to `kvctl cluster add`; if most nodes lost their data, "
+      "read about `kvctl cluster recover`",
+      "man kvctl-cluster");
 }
 
 // An unreachable endpoint that is in the map is reported with the other nodes.

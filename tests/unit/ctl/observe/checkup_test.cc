@@ -136,6 +136,19 @@ TEST_F(CheckupTest, NamesTheMemberWhoseIdOrNameANewNodeHas) {
   }
 }
 
+TEST_F(CheckupTest, DoesNotAdviseRejoiningAsARunningMember) {
+  SeedFacts& waiting = checkup_.seeds[2];
+  waiting.map.reset();
+  waiting.hello.node_id = 2;
+  for (const char* name : {"node-2", "node-3"}) {
+    waiting.hello.node_name = name;
+    EXPECT_EQ(Found(), Findings{"problem endpoint"});
+    EXPECT_EQ(last_.advice,
+              "it has the id of node 2 (node-2), which runs at host-2:7400; give it its own id and "
+              "certificate");
+  }
+}
+
 TEST_F(CheckupTest, OwnCertificatesVersionsAndMounts) {
   checkup_.expiry->certificate_at = kToday + 86'400;
   EXPECT_EQ(Found(), Findings{"warning certificate"});
