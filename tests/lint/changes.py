@@ -13,7 +13,7 @@ import tarfile
 
 from tree import File
 
-BASELINE = '44cd9c5'
+BASELINE = 'c6dd887a'
 # Python files added after this commit must pass flake8. It does not move with BASELINE.
 FLAKE8_BASELINE = '30762f6'
 
