@@ -110,44 +110,78 @@ int64_t KernelGrants::GrantEntry(const Place& name, const Wanted& wanted) {
   return timeout;
 }
 
+KernelGrants::Period* KernelGrants::FindEntry(Shard& shard, const Place& name) {
+  const auto group = shard.groups.find(name.parent);
+  if (group == shard.groups.end()) return nullptr;
+  const auto entry = group->second.entries.find(name.name);
+  return entry == group->second.entries.end() ? nullptr : &entry->second;
+}
+
 bool KernelGrants::HasEntry(const Place& name) {
   Shard& shard = ShardOf(name.parent);
   const MutexLock lock(shard.mutex);
-  const auto group = shard.groups.find(name.parent);
-  if (group == shard.groups.end()) return false;
-  const auto entry = group->second.entries.find(name.name);
-  return entry != group->second.entries.end() && entry->second.until_ns > clock_.MonotonicNanos();
+  const Period* const period = FindEntry(shard, name);
+  return period != nullptr && period->until_ns > clock_.MonotonicNanos();
+}
+
+void KernelGrants::WithdrawEntry(const Place& name) {
+  Shard& shard = ShardOf(name.parent);
+  const MutexLock lock(shard.mutex);
+  if (Period* const period = FindEntry(shard, name)) period->is_withdrawn = true;
 }
 
 // The old name stays registered: an exchange needs it, and one invalidation too many is harmless.
-bool KernelGrants::MoveEntry(const Place& from, const Place& to, int64_t read_ns) {
+KernelGrants::MovedEntry KernelGrants::MoveEntry(const Place& from, const Place& to,
+                                                 int64_t read_ns) {
   Period period;
   {
     Shard& source = ShardOf(from.parent);
     const MutexLock lock(source.mutex);
-    const auto group = source.groups.find(from.parent);
-    if (group != source.groups.end()) {
-      const auto entry = group->second.entries.find(from.name);
-      if (entry != group->second.entries.end()) period = entry->second;
-    }
+    if (const Period* const granted = FindEntry(source, from)) period = *granted;
   }
   Shard& target = ShardOf(to.parent);
   const MutexLock lock(target.mutex);
-  if (period.until_ns <= clock_.MonotonicNanos()) return true;
+  const int64_t now = clock_.MonotonicNanos();
+  if (period.until_ns <= now) return {};
+  period.granted_ns = now;
   Count(target, ExtendGrant(target.groups[to.parent].entries, to.name, period));
-  const auto covered = coverage_.Of(keys::PlaceOf(to.parent));
-  return covered && covered->since_ns <= read_ns && covered->until_ns >= period.until_ns;
+  return {CoverOf(to, period, read_ns), period};
+}
+
+KernelGrants::Cover KernelGrants::CoverOf(const Place& name, const Period& period,
+                                          int64_t read_ns) const {
+  const auto covered = coverage_.Of(keys::PlaceOf(name.parent));
+  if (!covered || covered->since_ns > read_ns) return Cover::kNone;
+  if (covered->until_ns >= period.until_ns) return Cover::kWhole;
+  // The caller needs some time to expire the entry.
+  const bool has_time = covered->until_ns > clock_.MonotonicNanos() + 2 * kSlackNanos;
+  return has_time ? Cover::kShorter : Cover::kNone;
 }
 
 KernelGrants::Group KernelGrants::Take(Ino home) {
   Shard& shard = ShardOf(home);
   const MutexLock lock(shard.mutex);
-  auto taken = shard.groups.extract(home);
-  if (taken.empty()) return {};
-  shard.size -= GrantsIn(taken.mapped());
-  size_ -= GrantsIn(taken.mapped());
-  EraseExpiredGrants(taken.mapped(), clock_.MonotonicNanos());
-  return std::move(taken.mapped());
+  const auto group = shard.groups.find(home);
+  if (group == shard.groups.end()) return {};
+  const size_t before = GrantsIn(group->second);
+  EraseExpiredGrants(group->second, clock_.MonotonicNanos());
+  Group taken{std::exchange(group->second.attributes, {}), group->second.entries};
+  shard.size -= before - taken.entries.size();
+  size_ -= before - taken.entries.size();
+  if (taken.entries.empty()) shard.groups.erase(group);
+  return taken;
+}
+
+void KernelGrants::NoteExpired(const Place& name, const Period& period) {
+  Shard& shard = ShardOf(name.parent);
+  const MutexLock lock(shard.mutex);
+  const Period* const latest = FindEntry(shard, name);
+  if (latest == nullptr || latest->granted_ns != period.granted_ns) return;
+  const auto group = shard.groups.find(name.parent);
+  group->second.entries.erase(name.name);
+  if (GrantsIn(group->second) == 0) shard.groups.erase(group);
+  --shard.size;
+  --size_;
 }
 
 void KernelGrants::NoteRecall(Ino home) {

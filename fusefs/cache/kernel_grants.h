@@ -48,20 +48,39 @@ class KernelGrants {
 
   // Whether the kernel may still cache this entry.
   bool HasEntry(const Place& name);
-  // The kernel moves a cached entry to its new name with its timeout. False if no lease has
-  // covered the new name since `read_ns`: the caller must then invalidate its directory.
-  bool MoveEntry(const Place& from, const Place& to, int64_t read_ns);
+  // A reply without a timeout is about to replace this entry's.
+  void WithdrawEntry(const Place& name);
 
   struct Period {
     int64_t granted_ns = 0;  // of the latest grant
     int64_t until_ns = 0;
+    bool is_withdrawn = false;  // a recall still expires it, because replies can be reordered
   };
+  // How a lease protects an entry under its new name.
+  enum class Cover : uint8_t {
+    kWhole,    // until the entry times out, or the kernel has no entry
+    kShorter,  // for now, but the entry must be expired before the lease ends
+    kNone,     // another client can change the name unnoticed, or may have done so
+  };
+  struct MovedEntry {
+    Cover cover = Cover::kWhole;
+    Period period;
+  };
+  // The kernel moves a cached entry to its new name with its timeout. The rename began no earlier
+  // than `read_ns`.
+  MovedEntry MoveEntry(const Place& from, const Place& to, int64_t read_ns);
+  // For an entry that a read which began no earlier than `read_ns` has confirmed.
+  Cover CoverOf(const Place& name, const Period& period, int64_t read_ns) const;
+
   struct Group {
     std::unordered_map<Ino, Period> attributes;
     std::unordered_map<std::string, Period> entries;
   };
-  // Removes and returns the unexpired grants of a lease that has ended.
+  // Returns the unexpired grants of a lease that has ended, and removes those of attributes.
+  // Entries stay until NoteExpired, because a rename can move them before the kernel is told.
   Group Take(Ino home);
+  // The kernel has expired this entry. Does nothing if it was granted again after `period`.
+  void NoteExpired(const Place& name, const Period& period);
   // Records that another client needed this lease.
   void NoteRecall(Ino home);
   // May be true because of another home.
@@ -90,6 +109,7 @@ class KernelGrants {
   Shard& ShardOf(Ino home) { return shards_[SlotOf(home) % kShards]; }
   // The timeout that the lease and the size limit allow.
   int64_t Admit(Shard& shard, Ino home, const Wanted& wanted, int64_t now) REQUIRES(shard.mutex);
+  static Period* FindEntry(Shard& shard, const Place& name) REQUIRES(shard.mutex);
   void Count(Shard& shard, size_t added) REQUIRES(shard.mutex);
   void Prune(Shard& shard, int64_t now) REQUIRES(shard.mutex);
   void PruneIfFull();

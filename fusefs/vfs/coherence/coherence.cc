@@ -122,8 +122,12 @@ Result<EntryReply> Coherence::GiveEntry(const Request& request, const Node& node
 
 double Coherence::GrantEntry(const Request& request, const Place& name, double timeout_seconds) {
   if (parts_.leases == nullptr) return timeout_seconds;
+  if (name.name.empty()) return 0;
   // A retry after ESTALE must leave no cached entry (WouldEscapeLease).
-  if (name.name.empty() || parts_.retries.IsRetrying(request.thread)) return 0;
+  if (parts_.retries.IsRetrying(request.thread)) {
+    parts_.grants->WithdrawEntry(name);
+    return 0;
+  }
   if (!parts_.kernel.expires_entries()) {
     timeout_seconds = std::min(timeout_seconds, kUnexpirableEntrySecondsMax);
   }

@@ -5,6 +5,7 @@
 #include <chrono>
 
 #include "fusefs/meta/keys.h"
+#include "fusefs/ops/ops.h"
 
 namespace metaring::fusefs::vfs {
 namespace {
@@ -78,14 +79,46 @@ void Recalls::Uncover(const std::vector<Ino>& homes) {
 void Recalls::NoteRenamed(const Request& request, const Place& from, const Place& to,
                           const Node& moved) {
   if (parts_.leases == nullptr) return;
-  if (!parts_.grants->MoveEntry(from, to, BeginningOf(request, parts_.clock))) {
-    // Not on this fiber: the kernel holds the directory's lock until the rename is answered.
-    tasks_.Spawn([this, directory = to.parent] { Invalidate(directory); });
-  }
+  auto entry = parts_.grants->MoveEntry(from, to, BeginningOf(request, parts_.context.clock));
   // The cached attributes were granted under the old directory's lease.
   if (from.parent != to.parent && !moved.inode.IsDirectory() && !moved.place.own()) {
     parts_.invalidator.AttributesChanged(moved.inode.ino);
   }
+  if (entry.cover == KernelGrants::Cover::kNone && !entry.period.is_withdrawn) {
+    entry.cover = LeaseAgain(to, moved.inode.ino, entry.period);
+  }
+  if (entry.cover != KernelGrants::Cover::kWhole) EndMovedEntry(from.parent, to, entry);
+}
+
+// The first lookup may get a lease. That covers only reads which begin later, such as the second.
+KernelGrants::Cover Recalls::LeaseAgain(const Place& name, Ino ino,
+                                        const KernelGrants::Period& period) {
+  auto cover = KernelGrants::Cover::kNone;
+  for (int lookups = 0; lookups < 2 && cover == KernelGrants::Cover::kNone; ++lookups) {
+    const int64_t read_ns = Now();
+    const Result<Node> found = Lookup(parts_.context, name.parent, name.name);
+    if (!found || found->inode.ino != ino) break;
+    cover = parts_.grants->CoverOf(name, period, read_ns);
+  }
+  return cover;
+}
+
+// An expiry needs the directory's lock, which the kernel holds until the rename is answered. That
+// is early enough only if a lease holds other clients back until then.
+void Recalls::EndMovedEntry(Ino old_parent, const Place& name,
+                            const KernelGrants::MovedEntry& entry) {
+  const bool can_expire_in_time =
+      entry.cover == KernelGrants::Cover::kShorter && parts_.kernel.expires_entries();
+  const std::chrono::nanoseconds left(entry.period.until_ns - Now());
+  if (!can_expire_in_time && !entry.period.is_withdrawn && left <= kRecallWaitMax) {
+    parts_.grants->NoteRecall(old_parent);  // shortens the wait of the next renames
+    fiber::SleepFor(left);
+    if (Now() >= entry.period.until_ns) return;
+  }
+  // Only this entry: a recall would not wait for other grants that were taken here.
+  const Grants grants = std::make_shared<const KernelGrants::Group>(
+      KernelGrants::Group{{}, {{name.name, entry.period}}});
+  tasks_.Spawn([this, directory = name.parent, grants] { ExpireEntries(directory, grants); });
 }
 
 // Entries go first. Their lock orders them after the lookups that are still creating inodes.
@@ -98,9 +131,11 @@ Recalls::Grants Recalls::Invalidate(Ino home) {
 
 // --- entries -------------------------------------------------------------------------------------
 
-void Recalls::SendExpiry(const Place& name, int64_t until_ns) {
-  const std::chrono::nanoseconds left(until_ns - Now());
-  if (parts_.invalidator.AwaitIdleDirectory(name.parent, left)) parts_.kernel.ExpireEntry(name);
+void Recalls::SendExpiry(const Place& name, const KernelGrants::Period& period) {
+  const std::chrono::nanoseconds left(period.until_ns - Now());
+  if (!parts_.invalidator.AwaitIdleDirectory(name.parent, left)) return;
+  parts_.kernel.ExpireEntry(name);
+  parts_.grants->NoteExpired(name, period);
 }
 
 // Two mounts that each hold the directory's lock and wait for the other would deadlock here. The
@@ -114,9 +149,7 @@ void Recalls::ExpireEntries(Ino directory, const Grants& grants) {
     return;
   }
   const auto ticket = parts_.invalidator.Queue([this, directory, grants] {
-    for (const auto& [name, period] : grants->entries) {
-      SendExpiry({directory, name}, period.until_ns);
-    }
+    for (const auto& [name, period] : grants->entries) SendExpiry({directory, name}, period);
   });
   parts_.invalidator.Await(ticket, wait);
 }
@@ -134,7 +167,7 @@ void Recalls::ExpireRecentEntriesAgain(Ino directory, const Grants& grants) {
   fiber::SleepFor(kReplyAppliedWithin / 2);
   const auto ticket = parts_.invalidator.Queue([this, directory, grants, is_recent] {
     for (const auto& item : grants->entries) {
-      if (is_recent(item)) SendExpiry({directory, item.first}, item.second.until_ns);
+      if (is_recent(item)) SendExpiry({directory, item.first}, item.second);
     }
   });
   parts_.invalidator.Await(ticket, kRecallWaitMax);

@@ -22,7 +22,7 @@ namespace metaring::fusefs::vfs {
 class Recalls {
  public:
   struct Parts {
-    const Clock& clock;
+    const Context& context;
     LeasedKv* leases;      // null: it does nothing
     KernelGrants* grants;  // null without leases
     InodeTable& inodes;
@@ -43,6 +43,7 @@ class Recalls {
   // those that have no read lease.
   void Uncover(const std::vector<Ino>& homes);
   // After a rename: the kernel moves the entry, and the record is at `moved.place` now.
+  // If no lease covers the new name, this waits up to a second for the entry to time out.
   void NoteRenamed(const Request& request, const Place& from, const Place& to, const Node& moved);
 
  private:
@@ -53,9 +54,11 @@ class Recalls {
   void DropPages(Ino home);
   void ExpireEntries(Ino directory, const Grants& grants);
   void ExpireRecentEntriesAgain(Ino directory, const Grants& grants);
-  void SendExpiry(const Place& name, int64_t until_ns);
+  void SendExpiry(const Place& name, const KernelGrants::Period& period);
+  KernelGrants::Cover LeaseAgain(const Place& name, Ino ino, const KernelGrants::Period& period);
+  void EndMovedEntry(Ino old_parent, const Place& name, const KernelGrants::MovedEntry& entry);
   void DropAttributes(const Grants& grants);
-  int64_t Now() const { return parts_.clock.MonotonicNanos(); }
+  int64_t Now() const { return parts_.context.clock.MonotonicNanos(); }
 
   const Parts parts_;
   TaskGroup tasks_;

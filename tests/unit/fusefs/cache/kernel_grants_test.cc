@@ -10,6 +10,8 @@
 namespace metaring::fusefs {
 namespace {
 
+using Cover = KernelGrants::Cover;
+
 class KernelGrantsTest : public testing::Test {
  protected:
   static constexpr int64_t kOneSecond = 1'000'000'000;
@@ -21,6 +23,9 @@ class KernelGrantsTest : public testing::Test {
   }
   int64_t Now() const { return clock_.MonotonicNanos(); }
   KernelGrants::Wanted For(int64_t seconds) const { return {Now(), seconds * kOneSecond}; }
+  KernelGrants::MovedEntry Move(const char* name) {
+    return grants_.MoveEntry({kHome, name}, {Ino{6}, "new"}, Now());
+  }
 
   ManualClock clock_;
   Delegation lease_{clock_};
@@ -52,23 +57,52 @@ TEST_F(KernelGrantsTest, ARecallTakesTheUnexpiredGrantsOfItsLease) {
   EXPECT_EQ(taken.entries.size(), 1U);
   EXPECT_TRUE(taken.entries.contains("long"));
   EXPECT_TRUE(taken.attributes.contains(Ino{7}));
+  grants_.NoteExpired({kHome, "long"}, taken.entries.at("long"));
   EXPECT_EQ(grants_.size(), 1U);
 }
 
 TEST_F(KernelGrantsTest, ARenamedEntryIsRecalledUnderItsNewName) {
   grants_.GrantEntry({kHome, "old"}, For(1));
-  EXPECT_TRUE(grants_.MoveEntry({kHome, "old"}, {Ino{6}, "new"}, Now()));
+  EXPECT_EQ(Move("old").cover, Cover::kWhole);
   EXPECT_TRUE(grants_.Take(Ino{6}).entries.contains("new"));
   lease_.End();
-  EXPECT_FALSE(grants_.MoveEntry({kHome, "old"}, {Ino{6}, "new"}, Now()));
-  EXPECT_TRUE(grants_.MoveEntry({kHome, "never cached"}, {Ino{6}, "new"}, Now()));
+  EXPECT_EQ(Move("old").cover, Cover::kNone);
+  EXPECT_EQ(Move("never cached").cover, Cover::kWhole);
 }
 
 TEST_F(KernelGrantsTest, ARenamedEntryMustNotOutlastTheLeaseOfItsNewName) {
   grants_.GrantEntry({kHome, "old"}, For(10));
   lease_.End();
   lease_.Hold(Now(), Now() + kOneSecond);
-  EXPECT_FALSE(grants_.MoveEntry({kHome, "old"}, {Ino{6}, "new"}, Now()));
+  EXPECT_EQ(Move("old").cover, Cover::kShorter);
+  clock_.Advance(kOneSecond - KernelGrants::kSlackNanos);
+  EXPECT_EQ(Move("old").cover, Cover::kNone);
+}
+
+TEST_F(KernelGrantsTest, ARenameSeesARecalledEntryUntilTheKernelHasExpiredIt) {
+  grants_.GrantEntry({kHome, "old"}, For(1));
+  lease_.End();
+  const KernelGrants::Group taken = grants_.Take(kHome);
+  EXPECT_EQ(Move("old").cover, Cover::kNone);
+  grants_.NoteExpired({kHome, "old"}, taken.entries.at("old"));
+  EXPECT_EQ(Move("old").cover, Cover::kWhole);
+}
+
+TEST_F(KernelGrantsTest, AnExpiryDoesNotRemoveALaterGrant) {
+  grants_.GrantEntry({kHome, "f"}, For(1));
+  const KernelGrants::Group taken = grants_.Take(kHome);
+  clock_.Advance(1);
+  grants_.GrantEntry({kHome, "f"}, For(1));
+  grants_.NoteExpired({kHome, "f"}, taken.entries.at("f"));
+  EXPECT_TRUE(grants_.HasEntry({kHome, "f"}));
+}
+
+TEST_F(KernelGrantsTest, AnEntryIsWithdrawnUntilItsNextGrant) {
+  grants_.GrantEntry({kHome, "old"}, For(1));
+  grants_.WithdrawEntry({kHome, "old"});
+  EXPECT_TRUE(Move("old").period.is_withdrawn);
+  grants_.GrantEntry({kHome, "old"}, For(1));
+  EXPECT_FALSE(Move("old").period.is_withdrawn);
 }
 
 TEST_F(KernelGrantsTest, EntryTimeoutsGrowAfterARecall) {
