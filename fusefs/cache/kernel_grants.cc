@@ -99,6 +99,9 @@ int64_t KernelGrants::GrantEntry(const Place& name, const Wanted& wanted) {
   Shard& shard = ShardOf(name.parent);
   const MutexLock lock(shard.mutex);
   const int64_t now = clock_.MonotonicNanos();
+  const Period* const last = FindEntry(shard, name);
+  if (last != nullptr && last->is_withdrawn() && now - last->withdrawn_ns < kWithdrawnNanos)
+    return 0;
   int64_t timeout = Admit(shard, name.parent, wanted, now);
   if (const int64_t recalled = recalled_ns_[SlotOf(name.parent)]; recalled != 0) {
     timeout = std::min(timeout, (now - recalled) / kQuietTimePerTimeout);
@@ -127,7 +130,8 @@ bool KernelGrants::HasEntry(const Place& name) {
 void KernelGrants::WithdrawEntry(const Place& name) {
   Shard& shard = ShardOf(name.parent);
   const MutexLock lock(shard.mutex);
-  if (Period* const period = FindEntry(shard, name)) period->is_withdrawn = true;
+  Period* const period = FindEntry(shard, name);
+  if (period != nullptr) period->withdrawn_ns = std::max<int64_t>(clock_.MonotonicNanos(), 1);
 }
 
 // The old name stays registered: an exchange needs it, and one invalidation too many is harmless.
@@ -144,7 +148,11 @@ KernelGrants::MovedEntry KernelGrants::MoveEntry(const Place& from, const Place&
   const int64_t now = clock_.MonotonicNanos();
   if (period.until_ns <= now) return {};
   period.granted_ns = now;
+  // An exchange goes on to move the entry that had this name, so that must not seem withdrawn.
+  const Period* const other = FindEntry(target, to);
+  const bool is_other_cached = other != nullptr && other->until_ns > now && !other->is_withdrawn();
   Count(target, ExtendGrant(target.groups[to.parent].entries, to.name, period));
+  if (!is_other_cached) FindEntry(target, to)->withdrawn_ns = period.withdrawn_ns;
   return {CoverOf(to, period, read_ns), period};
 }
 

@@ -48,13 +48,16 @@ class KernelGrants {
 
   // Whether the kernel may still cache this entry.
   bool HasEntry(const Place& name);
-  // A reply without a timeout is about to replace this entry's.
+  // A reply without a timeout is about to replace this entry's. Other threads get none for a short
+  // time either, so that the caller's rename moves an entry that is not cached.
   void WithdrawEntry(const Place& name);
 
   struct Period {
     int64_t granted_ns = 0;  // of the latest grant
     int64_t until_ns = 0;
-    bool is_withdrawn = false;  // a recall still expires it, because replies can be reordered
+    int64_t withdrawn_ns = 0;  // a recall still expires it, because replies can be reordered
+
+    bool is_withdrawn() const { return withdrawn_ns != 0; }
   };
   // How a lease protects an entry under its new name.
   enum class Cover : uint8_t {
@@ -95,6 +98,7 @@ class KernelGrants {
   static constexpr size_t kShards = 16;
   static constexpr size_t kPruneSizeMin = 256;
   static constexpr int64_t kPruneFullEveryNanos = 1'000'000'000;
+  static constexpr int64_t kWithdrawnNanos = 100'000'000;
   static constexpr int kSlotBits = 13;
 
   struct Shard {

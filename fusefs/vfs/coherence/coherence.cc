@@ -141,8 +141,8 @@ double Coherence::MissingEntryTimeout(const Request& request, const Place& name)
 }
 
 bool Coherence::WouldEscapeLease(const Place& from, const Place& to) const {
-  return parts_.leases != nullptr && from.parent != to.parent &&
-         !parts_.leases->Of(keys::PlaceOf(to.parent)) && parts_.grants->HasEntry(from);
+  return parts_.leases != nullptr && !parts_.leases->Of(keys::PlaceOf(to.parent)) &&
+         parts_.grants->HasEntry(from);
 }
 
 }  // namespace metaring::fusefs::vfs

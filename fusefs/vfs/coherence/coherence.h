@@ -55,7 +55,7 @@ class Coherence {
   Result<AttributeReply> GiveAttributes(const Request& request, Inode inode, bool before_read);
   AttributeReply GiveSetattrReply(const Request& request, Inode inode, bool sets_size);
 
-  // The kernel would carry the cached entry `from` into a directory that has no lease.
+  // The kernel would carry the cached entry `from` to a name that no lease covers.
   bool WouldEscapeLease(const Place& from, const Place& to) const;
 
  private:

@@ -84,7 +84,7 @@ void Recalls::NoteRenamed(const Request& request, const Place& from, const Place
   if (from.parent != to.parent && !moved.inode.IsDirectory() && !moved.place.own()) {
     parts_.invalidator.AttributesChanged(moved.inode.ino);
   }
-  if (entry.cover == KernelGrants::Cover::kNone && !entry.period.is_withdrawn) {
+  if (entry.cover == KernelGrants::Cover::kNone && !entry.period.is_withdrawn()) {
     entry.cover = LeaseAgain(to, moved.inode.ino, entry.period);
   }
   if (entry.cover != KernelGrants::Cover::kWhole) EndMovedEntry(from.parent, to, entry);
@@ -110,7 +110,7 @@ void Recalls::EndMovedEntry(Ino old_parent, const Place& name,
   const bool can_expire_in_time =
       entry.cover == KernelGrants::Cover::kShorter && parts_.kernel.expires_entries();
   const std::chrono::nanoseconds left(entry.period.until_ns - Now());
-  if (!can_expire_in_time && !entry.period.is_withdrawn && left <= kRecallWaitMax) {
+  if (!can_expire_in_time && !entry.period.is_withdrawn() && left <= kRecallWaitMax) {
     parts_.grants->NoteRecall(old_parent);  // shortens the wait of the next renames
     fiber::SleepFor(left);
     if (Now() >= entry.period.until_ns) return;

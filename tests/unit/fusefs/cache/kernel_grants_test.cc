@@ -100,9 +100,26 @@ TEST_F(KernelGrantsTest, AnExpiryDoesNotRemoveALaterGrant) {
 TEST_F(KernelGrantsTest, AnEntryIsWithdrawnUntilItsNextGrant) {
   grants_.GrantEntry({kHome, "old"}, For(1));
   grants_.WithdrawEntry({kHome, "old"});
-  EXPECT_TRUE(Move("old").period.is_withdrawn);
+  EXPECT_TRUE(Move("old").period.is_withdrawn());
+  EXPECT_EQ(grants_.GrantEntry({kHome, "old"}, For(1)), 0);
+  clock_.Advance(kOneSecond / 2);
+  EXPECT_EQ(grants_.GrantEntry({kHome, "old"}, For(1)), kOneSecond);
+  EXPECT_FALSE(Move("old").period.is_withdrawn());
+}
+
+TEST_F(KernelGrantsTest, AnEntryStaysWithdrawnThroughRenames) {
   grants_.GrantEntry({kHome, "old"}, For(1));
-  EXPECT_FALSE(Move("old").period.is_withdrawn);
+  grants_.WithdrawEntry({kHome, "old"});
+  Move("old");
+  EXPECT_TRUE(grants_.MoveEntry({Ino{6}, "new"}, {Ino{6}, "next"}, Now()).period.is_withdrawn());
+}
+
+TEST_F(KernelGrantsTest, AnExchangeDoesNotWithdrawTheOtherEntry) {
+  grants_.GrantEntry({kHome, "old"}, For(1));
+  grants_.GrantEntry({Ino{6}, "new"}, For(1));
+  grants_.WithdrawEntry({kHome, "old"});
+  Move("old");
+  EXPECT_FALSE(grants_.MoveEntry({Ino{6}, "new"}, {kHome, "old"}, Now()).period.is_withdrawn());
 }
 
 TEST_F(KernelGrantsTest, EntryTimeoutsGrowAfterARecall) {
