@@ -62,7 +62,7 @@ class KernelGrants {
   // How a lease protects an entry under its new name.
   enum class Cover : uint8_t {
     kWhole,    // until the entry times out, or the kernel has no entry
-    kShorter,  // for now, but the entry must be expired before the lease ends
+    kShorter,  // until the lease ends, before which the entry must be expired
     kNone,     // another client can change the name unnoticed, or may have done so
   };
   struct MovedEntry {
