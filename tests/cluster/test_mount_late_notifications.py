@@ -16,6 +16,7 @@ SHORT_TIMEOUT = 'op_timeout=5'
 TIMED_OUT = errno.errorcode[errno.ETIMEDOUT]
 READ = 'os.pread(fd, 99, 0).decode()'
 SEEK = 'os.lseek(fd, 0, os.SEEK_END)'
+LOOKUPS = 'metaring_mount_operations_total{operation="lookup",outcome="done"}'
 # Longer than a recall waits for pages that a request has locked.
 HELD_SECONDS = 3
 
@@ -79,6 +80,23 @@ class LateNotifications(LossTest):
         with self.notifications_held():
             path.chmod(0o604)
             self.assertEqual(reader.ask(mode), 0o604)
+
+    def test_a_rename_returns_after_cached_names_have_expired(self):
+        two = self.sharing('two')
+        (two.path / 'old').mkdir()
+        two.remount(two.options)  # or its delayed changes would recall the other's lease
+        one = self.victim('entry_timeout=600,negative_timeout=600')
+
+        def names():
+            return [name for name in ('old', 'new') if (one.path / name).exists()]
+        self.assertEqual(names(), ['old'])
+        first_lookups = one.metric(LOOKUPS)  # a new mount's first timeouts are short
+        wait_until(lambda: names() == ['old'] and one.metric(LOOKUPS) > first_lookups,
+                   'the kernel looks the names up again')
+        self.assertEqual(names(), ['old'])
+        with self.notifications_held():
+            (two.path / 'old').rename(two.path / 'new')
+            self.assertEqual(names(), ['new'])
 
     def after_growth(self, expression, options=''):
         path, reader = self.cached_file(f'{SHORT_TIMEOUT},{options}'.rstrip(','))

@@ -10,6 +10,8 @@
 namespace metaring::fusefs::vfs {
 namespace {
 
+// A recall or a rename waits for an entry's timeout if the directory's lock prevents its expiry.
+constexpr double kEntrySecondsMax = 1;
 // A kernel that cannot expire entries (before Linux 6.5) makes each recall wait for them.
 constexpr double kUnexpirableEntrySecondsMax = 0.1;
 constexpr double kGrantSecondsMax = 3600;
@@ -128,9 +130,9 @@ double Coherence::GrantEntry(const Request& request, const Place& name, double t
     parts_.grants->WithdrawEntry(name);
     return 0;
   }
-  if (!parts_.kernel.expires_entries()) {
-    timeout_seconds = std::min(timeout_seconds, kUnexpirableEntrySecondsMax);
-  }
+  timeout_seconds =
+      std::min(timeout_seconds,
+               parts_.kernel.expires_entries() ? kEntrySecondsMax : kUnexpirableEntrySecondsMax);
   return GrantSeconds(parts_.grants->GrantEntry(
       name, {BeginningOf(request, parts_.clock), GrantNanos(timeout_seconds)}));
 }

@@ -10,7 +10,7 @@
 namespace metaring::fusefs::vfs {
 namespace {
 
-// Longer than the default entry_timeout, so that by default no entry outlives a recall.
+// For a notification that a lock in the kernel holds up, if no timeout ends the wait.
 constexpr std::chrono::milliseconds kRecallWaitMax{1100};
 // How long the kernel may need to apply a reply, since the caller's thread has to run for that.
 constexpr std::chrono::milliseconds kReplyAppliedWithin{100};
@@ -109,10 +109,9 @@ void Recalls::EndMovedEntry(Ino old_parent, const Place& name,
                             const KernelGrants::MovedEntry& entry) {
   const bool can_expire_in_time =
       entry.cover == KernelGrants::Cover::kShorter && parts_.kernel.expires_entries();
-  const std::chrono::nanoseconds left(entry.period.until_ns - Now());
-  if (!can_expire_in_time && !entry.period.is_withdrawn() && left <= kRecallWaitMax) {
+  if (!can_expire_in_time && !entry.period.is_withdrawn()) {
     parts_.grants->NoteRecall(old_parent);  // shortens the wait of the next renames
-    fiber::SleepFor(left);
+    fiber::SleepFor(std::chrono::nanoseconds(entry.period.until_ns - Now()));
     if (Now() >= entry.period.until_ns) return;
   }
   // Only this entry: a recall would not wait for other grants that were taken here.
@@ -142,8 +141,7 @@ void Recalls::SendExpiry(const Place& name, const KernelGrants::Period& period) 
 // wait therefore also ends when the entries have expired by themselves.
 void Recalls::ExpireEntries(Ino directory, const Grants& grants) {
   AwaitReplies(grants->entries, Now());
-  const auto wait =
-      std::min<std::chrono::nanoseconds>(RecallWaitFor(grants->entries, Now()), kRecallWaitMax);
+  const auto wait = RecallWaitFor(grants->entries, Now());
   if (!parts_.kernel.expires_entries()) {
     fiber::SleepFor(wait);
     return;
