@@ -10,6 +10,7 @@ from harness import COMMAND_SECONDS, held_port, wait_until
 from mount_harness import ClusterMount
 
 READS = 'metaring_mount_node_reads_total'
+LOOKUPS = 'metaring_mount_operations_total{operation="lookup",outcome="done"}'
 RECALLED = 'metaring_mount_lease_events_total{event="recalled"}'
 FENCED = 'metaring_mount_fenced_files_total'
 KEPT = 'metaring_mount_dirty_bytes'

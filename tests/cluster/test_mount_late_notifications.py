@@ -8,7 +8,7 @@ import signal
 
 from harness import FUSEFS, READY_SECONDS, main, run, wait_until
 from loss_harness import LossTest
-from sharing_harness import RECALLED, SharingMount
+from sharing_harness import LOOKUPS, RECALLED, SharingMount
 from test_mount_coherence import SHORT_LEASE
 
 LIBRARY = pathlib.Path(FUSEFS).with_name('held_notifications.so')
@@ -16,7 +16,6 @@ SHORT_TIMEOUT = 'op_timeout=5'
 TIMED_OUT = errno.errorcode[errno.ETIMEDOUT]
 READ = 'os.pread(fd, 99, 0).decode()'
 SEEK = 'os.lseek(fd, 0, os.SEEK_END)'
-LOOKUPS = 'metaring_mount_operations_total{operation="lookup",outcome="done"}'
 # Longer than a recall waits for pages that a request has locked.
 HELD_SECONDS = 3
 

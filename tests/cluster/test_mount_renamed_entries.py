@@ -6,11 +6,14 @@ Each round uses new directories, because a directory that was just recalled cach
 
 import concurrent.futures
 import os
+import time
+import unittest
 
-from harness import main
+from harness import main, wait_until
 from mount_harness import MountTest
 from rounds import rounds
-from sharing_harness import RECALLED, SharingMount
+from sharing_harness import LOOKUPS, RECALLED, SharingMount
+from test_mount_moves import SHOWS_SYSCALLS
 
 
 class RenamedEntries(MountTest):
@@ -26,12 +29,23 @@ class RenamedEntries(MountTest):
         self.assertEqual(path.read_text(), 'content')
         return path
 
+    def await_cached(self, directory):
+        """Until the kernel may cache the directory's entries again."""
+        def is_cached():
+            (directory / 'probe').stat()
+            before = self.one.metric(LOOKUPS)
+            time.sleep(0.2)  # the timeouts grow after a recall
+            (directory / 'probe').stat()
+            return self.one.metric(LOOKUPS) == before
+        (directory / 'probe').touch()
+        wait_until(is_cached, 'the kernel caches the entries')
+
     def assert_sees_rename(self, name):
         os.rename(self.two.path / name, self.two.path / f'{name}.moved')
         self.assertRaises(FileNotFoundError, (self.one.path / name).read_text)
 
     def test_an_entry_that_outlasts_the_lease_of_its_new_directory(self):
-        for number in rounds(30, share=0.5):
+        for number in rounds(30, share=0.35):
             (self.two.path / f'to-{number}').mkdir()
             name = f'to-{number}/f'
             os.rename(self.cached_file(f'from-{number}'), self.one.path / name)
@@ -39,7 +53,7 @@ class RenamedEntries(MountTest):
 
     def test_an_entry_that_is_renamed_while_its_lease_is_recalled(self):
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
-            for number in rounds(6, share=0.5):
+            for number in rounds(6, share=0.35):
                 directory = f'directory-{number}'
                 path = self.cached_file(directory)
                 recalled = self.one.metric(RECALLED)
@@ -49,6 +63,21 @@ class RenamedEntries(MountTest):
                 os.rename(path, path.with_name('g'))
                 change.result()
                 self.assert_sees_rename(f'{directory}/g')
+
+    @unittest.skipUnless(SHOWS_SYSCALLS, 'the mount cannot recognise the lookups of a rename')
+    def test_a_rename_gets_no_estale_after_the_kernel_has_used_its_retry(self):
+        """The kernel repeats the rename of a directory that has a new parent. The mount would
+        like it repeated too, because another mount's buffered write keeps the target unleased."""
+        for number in rounds(3, share=0.3):
+            here, there = (mount.path / str(number) for mount in (self.one, self.two))
+            (here / 'old/moved').mkdir(parents=True)
+            (here / 'new').mkdir()
+            os.rename(there / 'old/moved', there / 'new/moved')
+            self.await_cached(here / 'new')
+            with open(there / 'old/log', 'wb', buffering=0) as log:
+                log.write(b'buffered')
+                os.rename(here / 'new/moved', here / 'old/back')
+            self.assertEqual(sorted(os.listdir(there / 'old')), ['back', 'log'])
 
 
 if __name__ == '__main__':

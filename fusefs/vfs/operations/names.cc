@@ -50,6 +50,7 @@ void Names::NoteDirectoryFound(const Request& request, Ino parent, const Node& d
   const std::optional<Place> old_name = UpdatePlace(parent, directory);
   if (!old_name) return DropBeforeRetry(request, parent, ino);
   if (!parts_.kernel.IsRenaming(request)) return NoteMove(ino, {*old_name, request.thread});
+  parts_.retries.NoteKernelRetriesRename(request.thread);
   if (!IsOutdated(*old_name)) return;
   Invalidator::Ticket drop = QueueDrop(*old_name);
   // The rename may hold the old parent's lock, which the drop needs.
@@ -114,7 +115,10 @@ void Names::DropBeforeRetry(const Request& request, Ino parent, Ino directory) {
     moves_.erase(move);
   }
   // The drop needs the old parent's lock. A rename may hold it, and may be about to use the name.
-  if (name.parent == parent || parts_.kernel.IsRenaming(request)) return;
+  if (parts_.kernel.IsRenaming(request)) {
+    return parts_.retries.NoteKernelRetriesRename(request.thread);
+  }
+  if (name.parent == parent) return;
   if (IsOutdated(name)) parts_.invalidator.Await(QueueDrop(name), Invalidator::kWaitMax);
 }
 
@@ -125,11 +129,11 @@ Result<EntryReply> Names::Lookup(const Request& request, Ino parent, const std::
   const FlushMark mark = parts_.attributes.Mark();
   Result<Node> node = Find(parent, name);
   const Place place = name == "." || name == ".." ? Place{} : Place{parent, name};
+  parts_.retries.NoteLookup(request.thread, place, node.has_value());
   if (node && parts_.options.shared && node->inode.IsDirectory() && !place.own()) {
     NoteDirectoryFound(request, parent, *node);
   }
   if (node) return parts_.coherence.GiveEntry(request, *node, mark, place);
-  parts_.retries.NoteFailedLookup(request.thread);
   if (node.error().code == ErrorCode::kNotFound) {
     const double timeout = parts_.coherence.MissingEntryTimeout(request, place);
     if (timeout > 0) return EntryReply{{}, timeout};
