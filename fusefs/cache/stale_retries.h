@@ -2,6 +2,10 @@
 //
 // StaleRetries: the threads that were just answered ESTALE. The kernel then resolves the path again
 // and repeats the system call, but only once. The repeated call must not get ESTALE again.
+//
+// The kernel can end a retry without telling the mount, for example with EEXIST or EACCES. The
+// record then stays, and must not make a later open use a file that has been replaced. A later
+// rename that is taken for a retry is only slower (Recalls::NoteRenamed).
 #ifndef METARING_FUSEFS_CACHE_STALE_RETRIES_H_
 #define METARING_FUSEFS_CACHE_STALE_RETRIES_H_
 
@@ -10,7 +14,6 @@
 #include <cstdint>
 #include <optional>
 #include <unordered_map>
-#include <utility>
 
 #include "fusefs/meta/inode.h"
 #include "kvnode/base/mutex.h"
@@ -20,19 +23,18 @@ namespace metaring::fusefs {
 // Thread-safe. Thread id 0 stands for all callers in other PID namespaces.
 class StaleRetries {
  public:
+  // So many lookups after a rename's ESTALE are taken for those of its retry.
+  static constexpr int kRenameLookupsMax = 64;
+
   // True if the thread has its retry left. It is then recorded as retrying.
-  bool BeginOpen(uint32_t thread) { return Begin(thread, {}); }
-  bool BeginRename(uint32_t thread, const Place& source, const Place& target) {
-    return Begin(thread, {.is_rename = true, .source = source, .target = target});
-  }
-  // The kernel may repeat the thread's rename for a reason of its own, which uses up the retry.
-  void NoteKernelRetriesRename(uint32_t thread) {
-    if (!IsRetrying(thread)) BeginRename(thread, {}, {});
-  }
-  bool IsRetrying(uint32_t thread) const {
+  bool BeginOpen(uint32_t thread, Ino ino) { return Begin(thread, {.refused = ino}); }
+  bool BeginRename(uint32_t thread) { return Begin(thread, {.is_rename = true}); }
+  // The kernel must not cache what this thread looks up.
+  bool NeedsFreshNames(uint32_t thread) const {
     if (count_ == 0) return false;
     const MutexLock lock(mutex_);
-    return threads_.contains(thread);
+    const auto retry = threads_.find(thread);
+    return retry != threads_.end() && retry->second.rename_lookups <= kRenameLookupsMax;
   }
   // The thread's system call ends.
   void End(uint32_t thread) {
@@ -41,13 +43,20 @@ class StaleRetries {
     threads_.erase(thread);
     count_ = threads_.size();
   }
-  // The kernel can end a retry without sending its OPEN or RENAME. Only the lookups show that.
-  void NoteLookup(uint32_t thread, const Place& name, bool is_found) {
+  // A failed lookup ends an open, but a rename's target may be missing.
+  void NoteLookup(uint32_t thread, std::optional<Ino> found) {
     if (count_ == 0) return;
     const MutexLock lock(mutex_);
     const auto retry = threads_.find(thread);
-    if (retry != threads_.end() && !retry->second.Continues(name, is_found)) threads_.erase(retry);
-    count_ = threads_.size();
+    if (retry == threads_.end()) return;
+    if (retry->second.is_rename) {
+      ++retry->second.rename_lookups;
+    } else if (found) {
+      retry->second.found = *found;
+    } else {
+      threads_.erase(retry);
+      count_ = threads_.size();
+    }
   }
 
  private:
@@ -55,28 +64,26 @@ class StaleRetries {
 
   struct Retry {
     bool is_rename = false;
-    Place source{};
-    Place target{};
-    bool has_source = false;
-    std::optional<Place> last{};  // the call can look up this name again, but no other
-
-    // A rename looks up the paths to its two directories, then its source, and then its target.
-    bool Continues(const Place& name, bool is_found) {
-      if (!is_rename) return is_found;
-      if (last && *last != name) return false;
-      last.reset();
-      if (!is_found || (has_source && name == target)) last = name;
-      has_source = has_source || name == source;
-      return true;
-    }
+    int64_t rename_lookups = 0;
+    Ino refused{};  // the file whose open got ESTALE
+    Ino found{};    // by the latest lookup since
   };
 
-  bool Begin(uint32_t thread, Retry retry) {
+  // The retry of an open ends at the file that it has just looked up. Through /proc/PID/fd or a
+  // bind mount it reaches the refused file again, without a lookup.
+  static bool IsRepeatedBy(const Retry& first, const Retry& call) {
+    if (first.is_rename || call.is_rename) return first.is_rename == call.is_rename;
+    return call.refused == first.found || call.refused == first.refused;
+  }
+
+  bool Begin(uint32_t thread, const Retry& call) {
     if (thread == 0) return false;
     const MutexLock lock(mutex_);
     // Only threads whose retry never reached the mount pile up.
     if (threads_.size() >= kThreadsMax) threads_.clear();
-    const bool is_first = threads_.insert_or_assign(thread, std::move(retry)).second;
+    const auto [retry, is_new] = threads_.try_emplace(thread, call);
+    const bool is_first = is_new || !IsRepeatedBy(retry->second, call);
+    retry->second = call;
     count_ = threads_.size();
     return is_first;
   }

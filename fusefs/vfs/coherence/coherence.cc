@@ -123,13 +123,13 @@ Result<EntryReply> Coherence::GiveEntry(const Request& request, const Node& node
 }
 
 double Coherence::GrantEntry(const Request& request, const Place& name, double timeout_seconds) {
-  if (parts_.leases == nullptr) return timeout_seconds;
-  if (name.name.empty()) return 0;
-  // A retry after ESTALE must leave no cached entry (WouldEscapeLease).
-  if (parts_.retries.IsRetrying(request.thread)) {
-    parts_.grants->WithdrawEntry(name);
+  // A retry after ESTALE must leave no cached entry (WouldEscapeLease, StaleRetries).
+  if (parts_.retries.NeedsFreshNames(request.thread)) {
+    if (parts_.leases != nullptr) parts_.grants->WithdrawEntry(name);
     return 0;
   }
+  if (parts_.leases == nullptr) return timeout_seconds;
+  if (name.name.empty()) return 0;
   timeout_seconds =
       std::min(timeout_seconds,
                parts_.kernel.expires_entries() ? kEntrySecondsMax : kUnexpirableEntrySecondsMax);

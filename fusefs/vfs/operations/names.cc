@@ -50,7 +50,7 @@ void Names::NoteDirectoryFound(const Request& request, Ino parent, const Node& d
   const std::optional<Place> old_name = UpdatePlace(parent, directory);
   if (!old_name) return DropBeforeRetry(request, parent, ino);
   if (!parts_.kernel.IsRenaming(request)) return NoteMove(ino, {*old_name, request.thread});
-  parts_.retries.NoteKernelRetriesRename(request.thread);
+  parts_.retries.BeginRename(request.thread);  // the kernel may use the one retry itself
   if (!IsOutdated(*old_name)) return;
   Invalidator::Ticket drop = QueueDrop(*old_name);
   // The rename may hold the old parent's lock, which the drop needs.
@@ -116,7 +116,8 @@ void Names::DropBeforeRetry(const Request& request, Ino parent, Ino directory) {
   }
   // The drop needs the old parent's lock. A rename may hold it, and may be about to use the name.
   if (parts_.kernel.IsRenaming(request)) {
-    return parts_.retries.NoteKernelRetriesRename(request.thread);
+    parts_.retries.BeginRename(request.thread);
+    return;
   }
   if (name.parent == parent) return;
   if (IsOutdated(name)) parts_.invalidator.Await(QueueDrop(name), Invalidator::kWaitMax);
@@ -129,7 +130,7 @@ Result<EntryReply> Names::Lookup(const Request& request, Ino parent, const std::
   const FlushMark mark = parts_.attributes.Mark();
   Result<Node> node = Find(parent, name);
   const Place place = name == "." || name == ".." ? Place{} : Place{parent, name};
-  parts_.retries.NoteLookup(request.thread, place, node.has_value());
+  parts_.retries.NoteLookup(request.thread, node ? std::optional(node->inode.ino) : std::nullopt);
   if (node && parts_.options.shared && node->inode.IsDirectory() && !place.own()) {
     NoteDirectoryFound(request, parent, *node);
   }

@@ -83,7 +83,7 @@ bool Removals::NeedsFreshLookup(const Request& request, const Place& from, const
                                 bool exchange) {
   const bool escapes = parts_.coherence.WouldEscapeLease(from, to) ||
                        (exchange && parts_.coherence.WouldEscapeLease(to, from));
-  if (escapes && parts_.retries.BeginRename(request.thread, from, to)) return true;
+  if (escapes && parts_.retries.BeginRename(request.thread)) return true;
   parts_.retries.End(request.thread);
   return false;
 }

@@ -6,64 +6,49 @@
 namespace metaring::fusefs {
 namespace {
 
-class RetryOfACall : public testing::Test {
- protected:
-  static constexpr uint32_t kThread = 7;
+constexpr uint32_t kThread = 7;
+constexpr Ino kRefused{10};
+constexpr Ino kSuccessor{11};
+constexpr Ino kOther{12};
 
-  bool BeginRename() { return retries_.BeginRename(kThread, source_, target_); }
-  bool ContinuesAfter(const Place& name, bool is_found) {
-    retries_.NoteLookup(kThread, name, is_found);
-    return retries_.IsRetrying(kThread);
+TEST(StaleRetries, AnOpenIsRepeatedForTheFileThatItFinds) {
+  for (const Ino reached : {kSuccessor, kRefused}) {
+    StaleRetries retries;
+    ASSERT_TRUE(retries.BeginOpen(kThread, kRefused));
+    retries.NoteLookup(kThread, kSuccessor);
+    EXPECT_TRUE(retries.NeedsFreshNames(kThread));
+    EXPECT_FALSE(retries.BeginOpen(kThread, reached));
   }
-
-  const Place directory_{kRootIno, "d"};
-  const Place source_{Ino{9}, "source"};
-  const Place target_{Ino{9}, "target"};
-  StaleRetries retries_;
-};
-
-TEST_F(RetryOfACall, AnOpenEndsAtAMissingName) {
-  ASSERT_TRUE(retries_.BeginOpen(kThread));
-  EXPECT_TRUE(ContinuesAfter(directory_, true));
-  EXPECT_FALSE(ContinuesAfter(source_, false));
 }
 
-// The kernel looks a name up twice if its cached entry turns out to be wrong.
-TEST_F(RetryOfACall, ARenameGetsNoSecondRetryAlthoughItsNamesChange) {
-  ASSERT_TRUE(BeginRename());
-  for (const Place& name : {directory_, source_, target_}) {
-    EXPECT_TRUE(ContinuesAfter(name, false));
-    EXPECT_TRUE(ContinuesAfter(name, true));
+TEST(StaleRetries, AnOpenEndsAtAMissingName) {
+  StaleRetries retries;
+  ASSERT_TRUE(retries.BeginOpen(kThread, kRefused));
+  retries.NoteLookup(kThread, std::nullopt);
+  EXPECT_FALSE(retries.NeedsFreshNames(kThread));
+  EXPECT_TRUE(retries.BeginOpen(kThread, kRefused));
+}
+
+TEST(StaleRetries, ACallThatTheKernelHasEndedLeavesOtherCallsTheirRetry) {
+  StaleRetries retries;
+  ASSERT_TRUE(retries.BeginOpen(kThread, kRefused));
+  retries.NoteLookup(kThread, kSuccessor);
+  EXPECT_TRUE(retries.BeginOpen(kThread, kOther));
+  EXPECT_TRUE(retries.BeginRename(kThread));
+  retries.NoteLookup(kThread, kOther);
+  EXPECT_TRUE(retries.BeginOpen(kThread, kOther));
+}
+
+TEST(StaleRetries, ARenameStopsCachingForALimitedNumberOfLookupsAndGetsNoSecondRetry) {
+  StaleRetries retries;
+  ASSERT_TRUE(retries.BeginRename(kThread));
+  for (int lookup = 0; lookup < StaleRetries::kRenameLookupsMax; ++lookup) {
+    retries.NoteLookup(kThread, std::nullopt);
+    EXPECT_TRUE(retries.NeedsFreshNames(kThread));
   }
-  EXPECT_FALSE(BeginRename());
-}
-
-TEST_F(RetryOfACall, ARenameHasEndedIfItsSourceWasMissing) {
-  ASSERT_TRUE(BeginRename());
-  EXPECT_TRUE(ContinuesAfter(source_, false));
-  EXPECT_FALSE(ContinuesAfter(directory_, true));
-  EXPECT_TRUE(BeginRename());
-}
-
-// For example with EEXIST from RENAME_NOREPLACE.
-TEST_F(RetryOfACall, ARenameHasEndedIfALookupFollowsThatOfItsTarget) {
-  ASSERT_TRUE(BeginRename());
-  EXPECT_TRUE(ContinuesAfter(source_, true));
-  EXPECT_TRUE(ContinuesAfter(target_, true));
-  EXPECT_FALSE(ContinuesAfter(directory_, true));
-}
-
-TEST_F(RetryOfACall, APathOfARenameMayPassThroughItsTarget) {
-  ASSERT_TRUE(BeginRename());
-  EXPECT_TRUE(ContinuesAfter(target_, true));
-  EXPECT_TRUE(ContinuesAfter(source_, true));
-}
-
-TEST_F(RetryOfACall, ARenameThatTheKernelRepeatsHasNoneLeft) {
-  retries_.NoteKernelRetriesRename(kThread);
-  EXPECT_TRUE(ContinuesAfter(source_, true));
-  EXPECT_TRUE(ContinuesAfter(target_, false));
-  EXPECT_FALSE(BeginRename());
+  retries.NoteLookup(kThread, kOther);
+  EXPECT_FALSE(retries.NeedsFreshNames(kThread));
+  EXPECT_FALSE(retries.BeginRename(kThread));
 }
 
 }  // namespace

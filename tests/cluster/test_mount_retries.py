@@ -1,0 +1,56 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The kernel repeats a call once after ESTALE, and can end that retry without telling the mount.
+
+The thread's next open must still find a replaced file's successor. The mount has no leases, so the
+kernel keeps the old name.
+"""
+
+import errno
+import os
+
+from harness import main
+from test_mount_coherence import Sharing, errno_of
+
+CACHED = 'delegation=off,entry_timeout=600,attr_timeout=600'
+
+
+class EndedRetries(Sharing):
+    def setUp(self):
+        super().setUp()
+        self.here = self.sharing('one', CACHED).path
+        self.there = self.sharing('two', 'delegation=off').path
+        (self.here / 'log').write_text('old ')
+
+    def replace_log(self):
+        (self.there / 'next').write_text('new ')
+        os.rename(self.there / 'next', self.there / 'log')
+
+    def assert_appends_to_the_new_log(self):
+        with open(self.here / 'log', 'a', encoding='ascii') as log:
+            log.write('line')
+        self.assertEqual((self.there / 'log').read_text(), 'new line')
+
+    def test_after_an_open_that_finds_a_directory(self):
+        (self.here / 'changed').touch()
+        (self.here / 'changed').stat()
+        (self.there / 'changed').unlink()
+        (self.there / 'changed').mkdir()
+        (self.here / 'log').stat()
+        self.replace_log()
+        self.assertEqual(errno_of(os.open, self.here / 'changed', os.O_WRONLY), errno.EISDIR)
+        self.assert_appends_to_the_new_log()
+
+    def test_after_the_rename_of_a_moved_directory_onto_a_file(self):
+        (self.here / 'old/moved').mkdir(parents=True)
+        (self.here / 'new').mkdir()
+        (self.here / 'new/file').touch()
+        os.rename(self.there / 'old/moved', self.there / 'new/moved')
+        (self.here / 'log').stat()
+        self.replace_log()
+        self.assertIn(errno_of(os.rename, self.here / 'new/moved', self.here / 'new/file'),
+                      (errno.ENOTDIR, errno.ESTALE))
+        self.assert_appends_to_the_new_log()
+
+
+if __name__ == '__main__':
+    main()
