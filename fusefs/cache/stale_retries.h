@@ -4,8 +4,8 @@
 // and repeats the system call, but only once. The repeated call must not get ESTALE again.
 //
 // The kernel can end a retry without telling the mount, for example with EEXIST or EACCES. The
-// record then stays, and must not make a later open use a file that has been replaced. A later
-// rename that is taken for a retry is only slower (Recalls::NoteRenamed).
+// record then stays. A later rename that is taken for a retry is only slower
+// (Recalls::NoteRenamed). A later open could use a replaced file, so it must match the record.
 #ifndef METARING_FUSEFS_CACHE_STALE_RETRIES_H_
 #define METARING_FUSEFS_CACHE_STALE_RETRIES_H_
 
@@ -23,18 +23,18 @@ namespace metaring::fusefs {
 // Thread-safe. Thread id 0 stands for all callers in other PID namespaces.
 class StaleRetries {
  public:
-  // So many lookups after a rename's ESTALE are taken for those of its retry.
-  static constexpr int kRenameLookupsMax = 64;
+  // At most this many lookups after an ESTALE are taken for those of the retry.
+  static constexpr int kLookupsMax = 64;
 
   // True if the thread has its retry left. It is then recorded as retrying.
-  bool BeginOpen(uint32_t thread, Ino ino) { return Begin(thread, {.refused = ino}); }
+  bool BeginOpen(uint32_t thread, Ino ino) { return Begin(thread, {.file = ino}); }
   bool BeginRename(uint32_t thread) { return Begin(thread, {.is_rename = true}); }
   // The kernel must not cache what this thread looks up.
   bool NeedsFreshNames(uint32_t thread) const {
     if (count_ == 0) return false;
     const MutexLock lock(mutex_);
     const auto retry = threads_.find(thread);
-    return retry != threads_.end() && retry->second.rename_lookups <= kRenameLookupsMax;
+    return retry != threads_.end() && retry->second.lookups <= kLookupsMax;
   }
   // The thread's system call ends.
   void End(uint32_t thread) {
@@ -49,10 +49,10 @@ class StaleRetries {
     const MutexLock lock(mutex_);
     const auto retry = threads_.find(thread);
     if (retry == threads_.end()) return;
-    if (retry->second.is_rename) {
-      ++retry->second.rename_lookups;
-    } else if (found) {
-      retry->second.found = *found;
+    ++retry->second.lookups;
+    if (retry->second.is_rename) return;
+    if (found && retry->second.lookups <= kLookupsMax) {
+      retry->second.file = *found;
     } else {
       threads_.erase(retry);
       count_ = threads_.size();
@@ -64,17 +64,11 @@ class StaleRetries {
 
   struct Retry {
     bool is_rename = false;
-    int64_t rename_lookups = 0;
-    Ino refused{};  // the file whose open got ESTALE
-    Ino found{};    // by the latest lookup since
+    int64_t lookups = 0;
+    // What the retry of an open reaches: the file that it has looked up last. Through /proc/PID/fd
+    // it looks up nothing, and reaches the refused file again.
+    Ino file{};
   };
-
-  // The retry of an open ends at the file that it has just looked up. Through /proc/PID/fd or a
-  // bind mount it reaches the refused file again, without a lookup.
-  static bool IsRepeatedBy(const Retry& first, const Retry& call) {
-    if (first.is_rename || call.is_rename) return first.is_rename == call.is_rename;
-    return call.refused == first.found || call.refused == first.refused;
-  }
 
   bool Begin(uint32_t thread, const Retry& call) {
     if (thread == 0) return false;
@@ -82,7 +76,8 @@ class StaleRetries {
     // Only threads whose retry never reached the mount pile up.
     if (threads_.size() >= kThreadsMax) threads_.clear();
     const auto [retry, is_new] = threads_.try_emplace(thread, call);
-    const bool is_first = is_new || !IsRepeatedBy(retry->second, call);
+    const bool is_first =
+        is_new || retry->second.is_rename != call.is_rename || retry->second.file != call.file;
     retry->second = call;
     count_ = threads_.size();
     return is_first;

@@ -40,6 +40,16 @@ class EndedRetries(Sharing):
         self.assertEqual(errno_of(os.open, self.here / 'changed', os.O_WRONLY), errno.EISDIR)
         self.assert_appends_to_the_new_log()
 
+    def test_after_such_an_open_of_a_hard_link_to_the_same_file(self):
+        os.link(self.here / 'log', self.here / 'changed')
+        for name in ('changed', 'log'):
+            (self.here / name).stat()
+        (self.there / 'changed').unlink()
+        (self.there / 'changed').mkdir()
+        self.replace_log()
+        self.assertEqual(errno_of(os.open, self.here / 'changed', os.O_WRONLY), errno.EISDIR)
+        self.assert_appends_to_the_new_log()
+
     def test_after_the_rename_of_a_moved_directory_onto_a_file(self):
         (self.here / 'old/moved').mkdir(parents=True)
         (self.here / 'new').mkdir()

@@ -12,13 +12,30 @@ constexpr Ino kSuccessor{11};
 constexpr Ino kOther{12};
 
 TEST(StaleRetries, AnOpenIsRepeatedForTheFileThatItFinds) {
-  for (const Ino reached : {kSuccessor, kRefused}) {
-    StaleRetries retries;
-    ASSERT_TRUE(retries.BeginOpen(kThread, kRefused));
-    retries.NoteLookup(kThread, kSuccessor);
+  StaleRetries retries;
+  ASSERT_TRUE(retries.BeginOpen(kThread, kRefused));
+  retries.NoteLookup(kThread, kSuccessor);
+  EXPECT_TRUE(retries.NeedsFreshNames(kThread));
+  EXPECT_FALSE(retries.BeginOpen(kThread, kSuccessor));
+}
+
+TEST(StaleRetries, AnOpenIsRepeatedForTheSameFileOnlyWithoutALookup) {
+  StaleRetries retries;
+  ASSERT_TRUE(retries.BeginOpen(kThread, kRefused));
+  EXPECT_FALSE(retries.BeginOpen(kThread, kRefused));
+  retries.NoteLookup(kThread, kSuccessor);
+  EXPECT_TRUE(retries.BeginOpen(kThread, kRefused));
+}
+
+TEST(StaleRetries, AnOpenEndsAfterALimitedNumberOfLookups) {
+  StaleRetries retries;
+  ASSERT_TRUE(retries.BeginOpen(kThread, kRefused));
+  for (int lookup = 0; lookup <= StaleRetries::kLookupsMax; ++lookup) {
     EXPECT_TRUE(retries.NeedsFreshNames(kThread));
-    EXPECT_FALSE(retries.BeginOpen(kThread, reached));
+    retries.NoteLookup(kThread, kOther);
   }
+  EXPECT_FALSE(retries.NeedsFreshNames(kThread));
+  EXPECT_TRUE(retries.BeginOpen(kThread, kOther));
 }
 
 TEST(StaleRetries, AnOpenEndsAtAMissingName) {
@@ -42,7 +59,7 @@ TEST(StaleRetries, ACallThatTheKernelHasEndedLeavesOtherCallsTheirRetry) {
 TEST(StaleRetries, ARenameStopsCachingForALimitedNumberOfLookupsAndGetsNoSecondRetry) {
   StaleRetries retries;
   ASSERT_TRUE(retries.BeginRename(kThread));
-  for (int lookup = 0; lookup < StaleRetries::kRenameLookupsMax; ++lookup) {
+  for (int lookup = 0; lookup < StaleRetries::kLookupsMax; ++lookup) {
     retries.NoteLookup(kThread, std::nullopt);
     EXPECT_TRUE(retries.NeedsFreshNames(kThread));
   }
