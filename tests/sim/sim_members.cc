@@ -301,6 +301,9 @@ void SimMembers::Beat(NodeId from, NodeId to) {
         [this, from, to, epoch = sender.view->epoch(), report = sender.process->report,
          founded = sender.process->founded](Process& peer) {
           if (!Admits(to, from)) {
+            // As server::Member::FollowUnknownPeer: all the peers that it knows may be gone.
+            const auto& view = members_.at(to).view;
+            if (view->Find(from) == nullptr && epoch > view->epoch()) Fetch(to, from);
             return Carry(to, from, [to](Process& own) { own.denied_by.push_back(to); });
           }
           peer.presence.Heard(from, parts_.cluster.At(to).clock().MonotonicNanos(), epoch);

@@ -51,6 +51,11 @@ TEST(Simulation, IncidentsSplitTheKeyspaceAndForceRecoveries) {
   EXPECT_GT(sum.recoveries, 0U);
 }
 
+// With this seed, one survivor of a recovery has a map that lacks the only other one.
+TEST(Simulation, ANodeFetchesTheMapFromAnUnknownPeer) {
+  EXPECT_EQ(Simulate(206637931, LoadKind::kTransactions, Nodes::kIncidents).failure, "");
+}
+
 TEST(Simulation, NodesStartFromOldCopies) {
   uint64_t old_copies = 0;
   for (uint64_t seed = 501; seed <= 508; ++seed) old_copies += Simulate(seed).old_copies;
