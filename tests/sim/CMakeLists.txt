@@ -76,7 +76,10 @@ if(NOT METARING_ANALYSIS_ONLY)
   endforeach()
   # An abandoned lock that no write meets must not hold up snapshots.
   add_test(NAME simulate_abandoned_lock COMMAND simulate snapshots 1464269169 1)
-  set_tests_properties(simulate_abandoned_lock PROPERTIES LABELS sim TIMEOUT 1200)
+  # Nor must one from before the healing cost a flushing client its lease.
+  add_test(NAME simulate_abandoned_lock_of_block COMMAND simulate churn-leases 1580565218 1)
+  set_tests_properties(simulate_abandoned_lock simulate_abandoned_lock_of_block
+                       PROPERTIES LABELS sim TIMEOUT 1200)
   # Seeds above 500 run with the scrub, which must never take a group for diverged.
   add_test(NAME simulate_scrub COMMAND simulate keys 501 20)
   set_tests_properties(simulate_scrub PROPERTIES LABELS sim TIMEOUT 1200)
