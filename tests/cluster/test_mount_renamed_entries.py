@@ -30,11 +30,11 @@ class RenamedEntries(MountTest):
         return path
 
     def await_cached(self, directory):
-        """Until the kernel may cache the directory's entries again."""
+        """Waits until an entry stays cached for 0.2 seconds. Timeouts grow after a recall."""
         def is_cached():
             (directory / 'probe').stat()
             before = self.one.metric(LOOKUPS)
-            time.sleep(0.2)  # the timeouts grow after a recall
+            time.sleep(0.2)  # the interval that the entry must outlast
             (directory / 'probe').stat()
             return self.one.metric(LOOKUPS) == before
         (directory / 'probe').touch()
@@ -66,8 +66,8 @@ class RenamedEntries(MountTest):
 
     @unittest.skipUnless(SHOWS_SYSCALLS, 'the mount cannot recognise the lookups of a rename')
     def test_a_rename_gets_no_estale_after_the_kernel_has_used_its_retry(self):
-        """The kernel repeats the rename of a directory that has a new parent. The mount would
-        like it repeated too, because another mount's buffered write keeps the target unleased."""
+        """The kernel repeats the rename of a directory that has a new parent. The mount also
+        wants a retry, because another mount's buffered write denies it a lease on the target."""
         for number in rounds(3, share=0.3):
             here, there = (mount.path / str(number) for mount in (self.one, self.two))
             (here / 'old/moved').mkdir(parents=True)

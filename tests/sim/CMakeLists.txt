@@ -76,7 +76,7 @@ if(NOT METARING_ANALYSIS_ONLY)
   endforeach()
   # An abandoned lock that no write meets must not hold up snapshots.
   add_test(NAME simulate_abandoned_lock COMMAND simulate snapshots 1464269169 1)
-  # Nor must one from before the healing cost a flushing client its lease.
+  # In a healthy cluster, an abandoned lock must not make a flushing client lose its lease.
   add_test(NAME simulate_abandoned_lock_of_block COMMAND simulate churn-leases 1580565218 1)
   set_tests_properties(simulate_abandoned_lock simulate_abandoned_lock_of_block
                        PROPERTIES LABELS sim TIMEOUT 1200)
