@@ -5,7 +5,8 @@
 //
 // The kernel can end a retry without telling the mount, for example with EEXIST or EACCES. The
 // record then stays. A later rename that is taken for a retry is only slower
-// (Recalls::NoteRenamed). A later open could use a replaced file, so it must match the record.
+// (Recalls::NoteRenamed). With leases the kernel's names are current, so a later open is safe too.
+// Without them it could use an old name, so it must reach the file in the record.
 #ifndef METARING_FUSEFS_CACHE_STALE_RETRIES_H_
 #define METARING_FUSEFS_CACHE_STALE_RETRIES_H_
 
@@ -14,6 +15,7 @@
 #include <cstdint>
 #include <optional>
 #include <unordered_map>
+#include <utility>
 
 #include "fusefs/meta/inode.h"
 #include "kvnode/base/mutex.h"
@@ -25,6 +27,8 @@ class StaleRetries {
  public:
   // At most this many lookups after an ESTALE are taken for those of the retry.
   static constexpr int kLookupsMax = 64;
+
+  explicit StaleRetries(bool has_leases) : has_leases_(has_leases) {}
 
   // True if the thread has its retry left. It is then recorded as retrying.
   bool BeginOpen(uint32_t thread, Ino ino) { return Begin(thread, {.file = ino}); }
@@ -51,8 +55,8 @@ class StaleRetries {
     if (retry == threads_.end()) return;
     ++retry->second.lookups;
     if (retry->second.is_rename) return;
-    if (found && retry->second.lookups <= kLookupsMax) {
-      retry->second.file = *found;
+    if (found) {
+      retry->second.file = retry->second.lookups <= kLookupsMax ? found : std::nullopt;
     } else {
       threads_.erase(retry);
       count_ = threads_.size();
@@ -66,8 +70,8 @@ class StaleRetries {
     bool is_rename = false;
     int64_t lookups = 0;
     // What the retry of an open reaches: the file that it has looked up last. Through /proc/PID/fd
-    // it looks up nothing, and reaches the refused file again.
-    Ino file{};
+    // it looks up nothing, and reaches the refused file again. Empty if no file is safe to open.
+    std::optional<Ino> file = {};
   };
 
   bool Begin(uint32_t thread, const Retry& call) {
@@ -76,13 +80,17 @@ class StaleRetries {
     // Only threads whose retry never reached the mount pile up.
     if (threads_.size() >= kThreadsMax) threads_.clear();
     const auto [retry, is_new] = threads_.try_emplace(thread, call);
-    const bool is_first =
-        is_new || retry->second.is_rename != call.is_rename || retry->second.file != call.file;
-    retry->second = call;
     count_ = threads_.size();
-    return is_first;
+    const Retry before = std::exchange(retry->second, call);
+    if (is_new || before.is_rename != call.is_rename) return true;
+    if (has_leases_ || before.file == call.file) return false;
+    // This open may be a retry after all. Then the thread's next one is a new call, and can reach
+    // the same file by a cached name.
+    retry->second.file.reset();
+    return true;
   }
 
+  const bool has_leases_;
   std::atomic<size_t> count_{0};
   mutable Mutex mutex_;
   std::unordered_map<uint32_t, Retry> threads_ GUARDED_BY(mutex_);

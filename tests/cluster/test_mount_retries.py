@@ -1,10 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """The kernel repeats a call once after ESTALE, and can end that retry without telling the mount.
 
-The thread's next open must still find a replaced file's successor. The mount has no leases, so the
-kernel keeps the old name.
+The thread's next open must still find a replaced file's successor. Without leases the kernel keeps
+the old name.
 """
 
+import contextlib
 import errno
 import os
 
@@ -60,6 +61,29 @@ class EndedRetries(Sharing):
         self.assertIn(errno_of(os.rename, self.here / 'new/moved', self.here / 'new/file'),
                       (errno.ENOTDIR, errno.ESTALE))
         self.assert_appends_to_the_new_log()
+
+    @contextlib.contextmanager
+    def link_to_a_descriptor(self, directory):
+        """A symbolic link whose retry looks something up, but reaches the old log again."""
+        descriptor = os.open(directory / 'log', os.O_PATH)
+        try:
+            (directory / 'link').symlink_to(f'/proc/self/fd/{descriptor}')
+            yield directory / 'link'
+        finally:
+            os.close(descriptor)
+
+    def test_after_a_retry_that_is_refused_too(self):
+        with self.link_to_a_descriptor(self.here) as link:
+            self.replace_log()
+            self.assertEqual(errno_of(os.open, link, os.O_RDONLY), errno.ESTALE)
+            self.assert_appends_to_the_new_log()
+
+    def test_with_leases_a_retry_opens_whichever_file_it_reaches(self):
+        leased = self.sharing('three').path
+        # The open descriptor keeps the replaced file.
+        with self.link_to_a_descriptor(leased) as link, open(self.there / 'log', 'rb'):
+            self.replace_log()
+            self.assertEqual(link.read_text(), 'old ')
 
 
 if __name__ == '__main__':

@@ -12,7 +12,7 @@ constexpr Ino kSuccessor{11};
 constexpr Ino kOther{12};
 
 TEST(StaleRetries, AnOpenIsRepeatedForTheFileThatItFinds) {
-  StaleRetries retries;
+  StaleRetries retries(/*has_leases=*/false);
   ASSERT_TRUE(retries.BeginOpen(kThread, kRefused));
   retries.NoteLookup(kThread, kSuccessor);
   EXPECT_TRUE(retries.NeedsFreshNames(kThread));
@@ -20,7 +20,7 @@ TEST(StaleRetries, AnOpenIsRepeatedForTheFileThatItFinds) {
 }
 
 TEST(StaleRetries, AnOpenIsRepeatedForTheSameFileOnlyWithoutALookup) {
-  StaleRetries retries;
+  StaleRetries retries(/*has_leases=*/false);
   ASSERT_TRUE(retries.BeginOpen(kThread, kRefused));
   EXPECT_FALSE(retries.BeginOpen(kThread, kRefused));
   retries.NoteLookup(kThread, kSuccessor);
@@ -28,7 +28,7 @@ TEST(StaleRetries, AnOpenIsRepeatedForTheSameFileOnlyWithoutALookup) {
 }
 
 TEST(StaleRetries, AnOpenEndsAfterALimitedNumberOfLookups) {
-  StaleRetries retries;
+  StaleRetries retries(/*has_leases=*/false);
   ASSERT_TRUE(retries.BeginOpen(kThread, kRefused));
   for (int lookup = 0; lookup <= StaleRetries::kLookupsMax; ++lookup) {
     EXPECT_TRUE(retries.NeedsFreshNames(kThread));
@@ -39,7 +39,7 @@ TEST(StaleRetries, AnOpenEndsAfterALimitedNumberOfLookups) {
 }
 
 TEST(StaleRetries, AnOpenEndsAtAMissingName) {
-  StaleRetries retries;
+  StaleRetries retries(/*has_leases=*/false);
   ASSERT_TRUE(retries.BeginOpen(kThread, kRefused));
   retries.NoteLookup(kThread, std::nullopt);
   EXPECT_FALSE(retries.NeedsFreshNames(kThread));
@@ -47,7 +47,7 @@ TEST(StaleRetries, AnOpenEndsAtAMissingName) {
 }
 
 TEST(StaleRetries, ACallThatTheKernelHasEndedLeavesOtherCallsTheirRetry) {
-  StaleRetries retries;
+  StaleRetries retries(/*has_leases=*/false);
   ASSERT_TRUE(retries.BeginOpen(kThread, kRefused));
   retries.NoteLookup(kThread, kSuccessor);
   EXPECT_TRUE(retries.BeginOpen(kThread, kOther));
@@ -56,8 +56,29 @@ TEST(StaleRetries, ACallThatTheKernelHasEndedLeavesOtherCallsTheirRetry) {
   EXPECT_TRUE(retries.BeginOpen(kThread, kOther));
 }
 
+TEST(StaleRetries, AnOpenThatMayHaveBeenARetryLeavesNoFileToOpenWithoutALookup) {
+  for (const int lookups : {1, StaleRetries::kLookupsMax + 1}) {
+    StaleRetries retries(/*has_leases=*/false);
+    ASSERT_TRUE(retries.BeginOpen(kThread, kRefused));
+    for (int lookup = 0; lookup < lookups; ++lookup) retries.NoteLookup(kThread, kOther);
+    ASSERT_TRUE(retries.BeginOpen(kThread, kSuccessor));
+    EXPECT_TRUE(retries.BeginOpen(kThread, kSuccessor));
+    retries.NoteLookup(kThread, kOther);
+    EXPECT_FALSE(retries.BeginOpen(kThread, kOther));
+  }
+}
+
+TEST(StaleRetries, WithLeasesAnOpenIsRepeatedForAnyFileAfterAnyNumberOfLookups) {
+  StaleRetries retries(/*has_leases=*/true);
+  ASSERT_TRUE(retries.BeginOpen(kThread, kRefused));
+  for (int lookup = 0; lookup <= StaleRetries::kLookupsMax; ++lookup) {
+    retries.NoteLookup(kThread, kOther);
+  }
+  EXPECT_FALSE(retries.BeginOpen(kThread, kSuccessor));
+}
+
 TEST(StaleRetries, ARenameStopsCachingForALimitedNumberOfLookupsAndGetsNoSecondRetry) {
-  StaleRetries retries;
+  StaleRetries retries(/*has_leases=*/false);
   ASSERT_TRUE(retries.BeginRename(kThread));
   for (int lookup = 0; lookup < StaleRetries::kLookupsMax; ++lookup) {
     retries.NoteLookup(kThread, std::nullopt);
