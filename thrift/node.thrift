@@ -106,8 +106,9 @@ struct VoteRequest {
 struct VoteReply {
   1: optional bool pre_vote
   2: optional bool granted
-  3: optional i64 left_at         // a configuration without the asking node is committed there
+  3: optional i64 left_at         // a committed index whose configuration lacks the asking node
   160: optional bool old_copy     // the vote counts only in a group of two members
+  161: optional i64 left_term     // the term of the entry at left_at; absent if unknown
 }
 
 enum EntryKind {

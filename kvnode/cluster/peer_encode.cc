@@ -111,6 +111,7 @@ struct BodyWriter {
       fields.Bool(2, reply.granted);
       fields.I64(3, reply.left_at.value());
       fields.Bool(160, reply.old_copy);
+      fields.I64(161, reply.left_term.value());
     });
   }
   void operator()(const raft::AppendRequest& append) const {

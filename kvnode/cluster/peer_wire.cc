@@ -124,9 +124,9 @@ strong::GroupMessage GroupMessageFrom(Checks& checks, wire::GroupMessage&& from,
   if (has.vote_request) message.body = VoteFrom(checks, from.vote_request);
   if (has.vote_reply) {
     const wire::VoteReply& reply = from.vote_reply;
-    message.body =
-        raft::VoteReply{reply.pre_vote, reply.granted,
-                        IndexFrom(checks, "vote_reply.left_at", reply.left_at), reply.old_copy};
+    message.body = raft::VoteReply{
+        reply.pre_vote, reply.granted, IndexFrom(checks, "vote_reply.left_at", reply.left_at),
+        reply.old_copy, TermFrom(checks, "vote_reply.left_term", reply.left_term)};
   }
   if (has.append_request) {
     message.body = AppendFrom(checks, std::move(from.append_request), group.entries);

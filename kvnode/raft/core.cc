@@ -53,6 +53,16 @@ void Core::AskIfLeft(NodeId node) {
   if (!leading_ && node != host_->self) Send(node, Term(1), VoteRequest{true, false, {}, {}});
 }
 
+// Any replica can prove it. A configuration that adds this node again would come after left_at, and
+// its term would be at least left_term. If this log has none, no later commit has counted it.
+bool Core::ProvesRemoval(const VoteReply& reply) const {
+  const LogIndex latest = configurations_.latest_index();
+  if (reply.left_at == LogIndex()) return false;
+  if (reply.left_at >= latest) return true;
+  const std::optional<Term> latest_term = log_.TermAt(latest);
+  return latest > commit_ && latest_term && *latest_term < reply.left_term;
+}
+
 NodeId Core::leader() const {
   if (leading_) return host_->self;
   return following_ ? following_->leader : NodeId();
@@ -103,18 +113,15 @@ Dropped Core::Dispatch(const Message& message, Stepped& stepped) {
     Send(message.from, message.term, LeadershipEnded{});
     return Dropped::kStale;
   }
-  if (const auto* reply = std::get_if<VoteReply>(&body); reply != nullptr && !leading_) {
-    // Any replica can prove this. A configuration that adds this node again comes after left_at,
-    // so it is not in this log, and nothing can have been committed on this log's count since.
-    if (reply->left_at != LogIndex() && reply->left_at >= configurations_.latest_index()) {
-      outside_ = true;
-      if (election_) BecomeFollower(term(), NodeId());
-      return Dropped::kNo;
-    }
+  const auto* vote_reply = std::get_if<VoteReply>(&body);
+  if (vote_reply != nullptr && !leading_ && ProvesRemoval(*vote_reply)) {
+    outside_ = true;
+    if (election_) BecomeFollower(term(), NodeId());
+    return Dropped::kNo;
   }
   // The rest are answers, which have weight by who gives them.
   if (configurations_.latest().Find(message.from) == nullptr) return Dropped::kNotMember;
-  if (const auto* reply = std::get_if<VoteReply>(&body)) return OnVoteReply(message, *reply);
+  if (vote_reply != nullptr) return OnVoteReply(message, *vote_reply);
   return OnAppendReply(message, std::get<AppendReply>(body));
 }
 

@@ -270,6 +270,7 @@ class Core {
   void CountVotes();
   Dropped OnVoteRequest(const Message& message, const VoteRequest& request);
   Dropped OnVoteReply(const Message& message, const VoteReply& reply);
+  bool ProvesRemoval(const VoteReply& reply) const;
   Dropped OnTimeoutNow(const Message& message);
   Dropped OnLeadershipEnded(const Message& message);
 

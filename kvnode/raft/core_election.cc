@@ -220,11 +220,15 @@ void Core::CountVotes() {
 
 Dropped Core::OnVoteRequest(const Message& message, const VoteRequest& request) {
   const NodeId candidate = message.from;
-  // Who lacks a committed entry cannot win. That it was put out by that entry it hears from nobody
-  // else if it was away then.
+  // A candidate that lacks the entry that removed it cannot win, and no leader will send it that
+  // entry. The reply names the latest committed entry, because that rules out most of its log.
   const ConfigurationEntry& committed = configurations_.committed();
   if (committed.index > request.last_index && committed.configuration.Find(candidate) == nullptr) {
-    Send(candidate, term(), VoteReply{request.pre_vote, false, committed.index});
+    const LogIndex left_at = std::max(committed.index, commit_);
+    Send(candidate, term(),
+         VoteReply{.pre_vote = request.pre_vote,
+                   .left_at = left_at,
+                   .left_term = log_.TermAt(left_at).value_or(Term())});
     return Dropped::kNotMember;
   }
   if (message.term <= term() && (request.pre_vote || message.term < term())) {

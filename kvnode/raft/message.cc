@@ -21,7 +21,9 @@ struct Sanity {
   bool operator()(const VoteRequest& vote) const {
     return InBounds(vote.last_index) && vote.last_term < term && !(vote.pre_vote && vote.transfer);
   }
-  bool operator()(const VoteReply& reply) const { return InBounds(reply.left_at); }
+  bool operator()(const VoteReply& reply) const {
+    return InBounds(reply.left_at) && reply.left_term <= term;
+  }
   bool operator()(const AppendRequest& append) const {
     const LogView& entries = append.entries;
     if (!InBounds(append.commit) || !InBounds(entries.last_index())) return false;

@@ -33,12 +33,12 @@ struct VoteReply {
   bool pre_vote = false;
   // Message::term is then the request's; else it is the voter's own.
   bool granted = false;
-  // Where a configuration is committed that is without the candidate, which lacks that entry: the
-  // group went on without it. Zero: it is a member, or may be.
+  // A committed index at which the candidate is no member. Zero if it may still be one.
   LogIndex left_at{};
   // The voter is an old copy of one of two replicas. The group may have grown since, so the vote
   // counts only if the candidate knows of no third member.
   bool old_copy = false;
+  Term left_term{};  // of the entry at left_at; zero if unknown
 };
 
 // AppendEntries (5.3); without entries a heartbeat.

@@ -51,6 +51,11 @@ TEST(Simulation, IncidentsSplitTheKeyspaceAndForceRecoveries) {
   EXPECT_GT(sum.recoveries, 0U);
 }
 
+// With this seed, a replica is removed while its log ends in an uncommitted configuration.
+TEST(Simulation, ARemovedReplicaWithAnOverwrittenConfigurationIsErased) {
+  EXPECT_EQ(Simulate(5601453, LoadKind::kWatches, Nodes::kChanging).failure, "");
+}
+
 // With this seed, one survivor of a recovery has a map that lacks the only other one.
 TEST(Simulation, ANodeFetchesTheMapFromAnUnknownPeer) {
   EXPECT_EQ(Simulate(206637931, LoadKind::kTransactions, Nodes::kIncidents).failure, "");

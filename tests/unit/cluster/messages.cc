@@ -29,8 +29,8 @@ struct BodyText {
                        vote.last_term.value());
   }
   std::string operator()(const raft::VoteReply& reply) const {
-    return fmt::format("vote {} {} {} {}", reply.pre_vote, reply.granted, reply.left_at.value(),
-                       reply.old_copy);
+    return fmt::format("vote {} {} {} {} {}", reply.pre_vote, reply.granted, reply.left_at.value(),
+                       reply.old_copy, reply.left_term.value());
   }
   std::string operator()(const raft::AppendRequest& append) const {
     std::string text =
@@ -92,7 +92,7 @@ strong::PeerMessage FullMessage(NodeId from, NodeId to) {
   const auto add = [&](auto body) { message.groups.push_back(OfGroup(from, to, std::move(body))); };
   add(raft::VoteRequest{true, false, LogIndex(21), Term(5)});
   add(raft::VoteRequest{false, true, LogIndex(22), Term(4)});
-  add(raft::VoteReply{true, false, LogIndex(23)});
+  add(raft::VoteReply{true, false, LogIndex(23), false, raft::Term(2)});
   add(raft::VoteReply{false, true, {}, true});
   raft::AppendRequest append;
   append.entries =

@@ -245,6 +245,40 @@ TEST(RaftMembership, ARemovedNodeCannotDisturb) {
   EXPECT_FALSE(cluster.at(3).core().NeedsTick());
 }
 
+TEST(RaftMembership, ARemovedLeaderLeavesDespiteALaterUncommittedConfiguration) {
+  Growing growing;
+  Cluster& cluster = growing.cluster;
+  cluster.Isolate(1);
+  for (uint64_t value = 1; value <= 5; ++value) ASSERT_TRUE(cluster.at(1).Propose(value));
+  ASSERT_TRUE(growing.Change({Voter(1), Voter(2), Voter(3), Learner(4)}));
+  const uint64_t next = cluster.ElectOther(1);
+  ASSERT_NE(next, 0u);
+  ASSERT_TRUE(cluster.at(next).ProposeConfiguration(Configuration({Voter(2), Voter(3)})));
+  cluster.Settle();
+  for (int i = 0; i < 30; ++i) cluster.Tick();
+  cluster.Heal();
+  Core& removed = cluster.at(1).core();
+  ASSERT_GT(removed.configuration_index(), cluster.at(next).core().commit_index());
+  removed.AskIfLeft(NodeId(next));
+  cluster.Settle();
+  EXPECT_TRUE(removed.HasLeft());
+}
+
+TEST(RaftMembership, ALateNoticeOfRemovalDoesNotRemoveANodeThatIsBeingAddedAgain) {
+  Growing growing;
+  Cluster& cluster = growing.cluster;
+  ASSERT_TRUE(growing.Change({Voter(1), Voter(2)}));
+  const Term term = cluster.at(1).core().term();
+  const VoteReply notice{
+      .pre_vote = true, .left_at = cluster.at(1).core().commit_index(), .left_term = term};
+  cluster.Isolate(2);
+  ASSERT_TRUE(growing.Change({Voter(1), Voter(2), Learner(3)}));
+  const Core& added = cluster.at(3).core();
+  ASSERT_GT(added.configuration_index(), added.commit_index());
+  cluster.at(3).Receive(From(2, 3, term.value(), notice));
+  EXPECT_FALSE(added.HasLeft());
+}
+
 TEST(RaftMembership, WhoWasPutOutMayComeBack) {
   Growing growing;
   Cluster& cluster = growing.cluster;
