@@ -182,8 +182,26 @@ void Churn::Return() {
   dead_.erase(returns);
 }
 
+bool Churn::ALeaderTrustsADeadNode() const {
+  const auto is_trusted = [this](const strong::MemberStatus& each) {
+    return dead_.contains(each.node) && each.reachable && each.match > raft::LogIndex();
+  };
+  for (const auto& [id, node] : parts_.cluster.nodes) {
+    if (!node->up()) continue;
+    for (const GroupId group : node->engine().Groups()) {
+      const auto status = node->engine().Look(group);
+      const bool leads = status && status->role == raft::Role::kLeader;
+      if (leads && std::ranges::any_of(status->members, is_trusted)) return true;
+    }
+  }
+  return false;
+}
+
 void Churn::Alter() {
-  Change([this, replicas = static_cast<uint32_t>(1 + random_.Below(5))](auto& state) {
+  const auto replicas = static_cast<uint32_t>(1 + random_.Below(5));
+  Change([this, replicas](cluster::ClusterState& state) -> Result<bool> {
+    // A group of one or two does not survive a death, and its leader would keep the dead voter.
+    if (replicas < kHoldersMin && ALeaderTrustsADeadNode()) return false;
     replicas_asked_ = replicas;
     return AlterReplicas(state.map, "ks", replicas);
   });

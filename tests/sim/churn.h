@@ -52,6 +52,7 @@ class Churn {
   void Kill();
   void KillIfSurvivable(NodeId id);
   void Return();
+  bool ALeaderTrustsADeadNode() const;
   void Alter();
   void LoseMajority();
   bool TryToLoseMajority();

@@ -56,6 +56,11 @@ TEST(Simulation, ARemovedReplicaWithAnOverwrittenConfigurationIsErased) {
   EXPECT_EQ(Simulate(5601453, LoadKind::kWatches, Nodes::kChanging).failure, "");
 }
 
+// With this seed, the keyspace would get one replica just after a node has died.
+TEST(Simulation, TheReplicationFactorStaysUntilADeathIsNoticed) {
+  EXPECT_EQ(Simulate(434735319, LoadKind::kTransactions, Nodes::kIncidents).failure, "");
+}
+
 // With this seed, one survivor of a recovery has a map that lacks the only other one.
 TEST(Simulation, ANodeFetchesTheMapFromAnUnknownPeer) {
   EXPECT_EQ(Simulate(206637931, LoadKind::kTransactions, Nodes::kIncidents).failure, "");
