@@ -17,6 +17,7 @@ constexpr int64_t kHealAfterLeases = 8;
 constexpr int kPollsPerLease = 50;
 // A majority of the first configuration of every slot's group.
 constexpr std::array kTwoFounders = {NodeId(1), NodeId(2)};
+constexpr NodeId kLastFounder(3);
 
 }  // namespace
 
@@ -28,8 +29,8 @@ bool Churn::Found() {
     return false;
   }
   if (dead_.empty() && !parts_.members.WhyUnsettled().empty()) return false;
-  if (founder_dies_ && dead_.insert(NodeId(3)).second)
-    parts_.faults.Kill(parts_.cluster.At(NodeId(3)));
+  if (founder_dies_ && dead_.insert(kLastFounder).second)
+    parts_.faults.Kill(parts_.cluster.At(kLastFounder));
   const int64_t rate = random_.OneIn(2) ? 0 : 64 << 10;
   parts_.members.Change([this, rate](cluster::ClusterState& state) -> Result<bool> {
     state.map.policy = {kHealAfterLeases * parts_.lease_ns / 1'000'000, 0, rate};
@@ -153,6 +154,17 @@ void Churn::When(int polls, const std::function<bool()>& condition,
                          [this, polls, condition, action] { When(polls - 1, condition, action); });
 }
 
+// A founder that was dead when the group was created cannot vote until a leader has filled it.
+bool Churn::AwaitsItsFounder(GroupId group) const {
+  const auto is_founder = [](const auto& each) { return each.node == kLastFounder; };
+  if (!founder_dies_ || std::ranges::none_of(parts_.members.MembersOf(group), is_founder)) {
+    return false;
+  }
+  SimNode& founder = parts_.cluster.At(kLastFounder);
+  const auto status = founder.up() ? founder.engine().Look(group) : std::nullopt;
+  return !status || status->damaged;
+}
+
 void Churn::KillIfSurvivable(NodeId id) {
   const auto view = parts_.members.map().Get();
   const uint32_t replicas = std::min(replicas_asked_, view->map().keyspaces.at(0).options.replicas);
@@ -163,6 +175,7 @@ void Churn::KillIfSurvivable(NodeId id) {
   for (const GroupId group : parts_.members.Groups()) {
     const std::vector<strong::MemberStatus> members = parts_.members.MembersOf(group);
     if (members.empty() || std::ranges::any_of(members, is_dead)) return;
+    if (id != kLastFounder && AwaitsItsFounder(group)) return;
     const auto voters =
         std::ranges::count(members, raft::MemberRole::kVoter, &strong::MemberStatus::role);
     if (parts_.has_incidents && static_cast<size_t>(voters) < kHoldersMin) return;

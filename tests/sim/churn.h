@@ -50,6 +50,7 @@ class Churn {
   void Replace();
   void Update();
   void Kill();
+  bool AwaitsItsFounder(GroupId group) const;
   void KillIfSurvivable(NodeId id);
   void Return();
   bool ALeaderTrustsADeadNode() const;

@@ -61,6 +61,11 @@ TEST(Simulation, TheReplicationFactorStaysUntilADeathIsNoticed) {
   EXPECT_EQ(Simulate(434735319, LoadKind::kTransactions, Nodes::kIncidents).failure, "");
 }
 
+// With this seed, a node would die just after a founder has returned without replicas.
+TEST(Simulation, NoNodeDiesBeforeAnAbsentFounderIsFilled) {
+  EXPECT_EQ(Simulate(701300226, LoadKind::kFiles, Nodes::kChanging).failure, "");
+}
+
 // With this seed, one survivor of a recovery has a map that lacks the only other one.
 TEST(Simulation, ANodeFetchesTheMapFromAnUnknownPeer) {
   EXPECT_EQ(Simulate(206637931, LoadKind::kTransactions, Nodes::kIncidents).failure, "");
