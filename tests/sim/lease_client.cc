@@ -243,9 +243,8 @@ void LeaseClient::Flush(const Bytes& key) {
   if (std::exchange(buffer.flushing, true)) return;
   state::Transaction transaction;
   PutCounter(transaction, key, buffer.value);
-  if (random_.OneIn(3)) {
-    PutCounter(transaction, LeaseWorld::BlockKey(random_.Below(LeaseWorld::kBlocks)), 0);
-  }
+  // Like a block of the file, in any slot.
+  if (random_.OneIn(3)) PutCounter(transaction, fmt::format("block{}/b", random_.Below(8)), 0);
   while (!buffer.increments.empty() && !stops_) {
     const auto reply =
         Commit(transaction, {.caller = link_->caller(),

@@ -43,10 +43,6 @@ struct LeaseWorld {
   int64_t longest_ns = 0;  // of the operations that began when all pauses were over
   uint64_t cache_hits = 0;
 
-  // Keys that only flushes write, like the blocks of a file. They are in any slot.
-  static constexpr uint64_t kBlocks = 8;
-  static Bytes BlockKey(uint64_t block) { return "block" + std::to_string(block) + "/b"; }
-
   int64_t term_ns() const { return term_ms * lease::kNanosPerMs; }
   // From then on no session has a reason to expire.
   bool IsCalmAt(int64_t at_ns) const {

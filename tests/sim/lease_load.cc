@@ -15,7 +15,6 @@ namespace {
 
 constexpr uint64_t kFirstLeaseClient = 101;
 constexpr NodeId kOutageClient{121};
-constexpr uint64_t kFirstUnlocker = 131;
 
 std::string Described(const CounterSeen& seen) {
   return fmt::format("{} of {} by client {} at {}..{} us", seen.how, seen.value,
@@ -85,10 +84,8 @@ class LeaseLoad : public Load {
   void Heal() override {
     world_.healed_at_ns = parts_.cluster.time.now_ns();
     keyspace_.Heal();
+    keyspace_.SweepLocksSoon();
     for (const auto& client : clients_) client->Heal();
-    for (uint64_t block = 0; block < LeaseWorld::kBlocks; ++block) {
-      fibers_.Spawn([this, block] { UnlockBlock(block); });
-    }
   }
   bool GoesOn() const override { return world_.IsCalmAt(parts_.cluster.time.now_ns()); }
   int64_t longest_call_ns() const override { return world_.longest_ns; }
@@ -122,16 +119,6 @@ class LeaseLoad : public Load {
   }
 
  private:
-  // The first writer of a key waits a second for an abandoned lock. That is longer than a term
-  // here, so a flush must not be the first.
-  void UnlockBlock(uint64_t block) {
-    state::Transaction transaction;
-    state::Op& put = transaction.then_ops.emplace_back();
-    put.key = LeaseWorld::BlockKey(block);
-    SimKv kv(keyspace_, NodeId(kFirstUnlocker + block), block);
-    static_cast<void>(kv.Transact(std::move(transaction)));
-  }
-
   // One directory in each slot.
   void MakeKeys() {
     std::set<SlotId> slots;

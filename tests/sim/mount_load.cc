@@ -400,6 +400,7 @@ void MountLoad::Heal() {
   phase_ = Phase::kRecovery;
   healed_ns_ = Now();
   keyspace_.Heal();
+  keyspace_.SweepLocksSoon();
   for (const auto& mount : mounts_) mount->Heal();
   fibers_.Spawn([this] { WriteToEverySlot(); });
   fibers_.Spawn([this] {

@@ -17,6 +17,7 @@ using cluster::SlotStep;
 using state::Applied;
 
 constexpr int64_t kTendEveryNs = 100'000'000;
+constexpr int64_t kSweepSoonAfterNs = 1'000'000'000;
 constexpr uint64_t kComesAgainOneIn = 16;  // of the steps of transactions
 constexpr char kClusterId[] = "0123456789abcdef0123456789abcdef";
 
@@ -90,6 +91,9 @@ void SimServer::WakeAt(TimePoint at) {
 
 void SimServer::Tend() {
   parts_.Tend();
+  if (keyspace_.sweeps_locks_soon() && !parts_.steps.closed()) {
+    parts_.leftovers.Look(kSweepSoonAfterNs);
+  }
   node_.InReader(kTendEveryNs, [this] { Tend(); });
 }
 

@@ -113,6 +113,10 @@ class SimKeyspace {
   // can outlast a simulated lease term.
   void Heal() { is_healed_ = true; }
   bool is_healed() const { return is_healed_; }
+  // From now on, abandoned locks are swept after one second instead of ten. The first writer of a
+  // locked key waits for a second, which is longer than simulated leases and timeouts.
+  void SweepLocksSoon() { sweeps_locks_soon_ = true; }
+  bool sweeps_locks_soon() const { return sweeps_locks_soon_; }
 
   // No process starts any more, and those that run end now.
   void End();
@@ -129,6 +133,7 @@ class SimKeyspace {
   std::map<NodeId, std::shared_ptr<SimServer>> servers_;
   std::vector<std::shared_ptr<SimServer>> ended_;
   bool is_healed_ = false;
+  bool sweeps_locks_soon_ = false;
 };
 
 }  // namespace metaring::sim

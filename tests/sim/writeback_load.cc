@@ -94,6 +94,7 @@ class WritebackLoad : public Load {
   void Heal() override {
     healed_at_ns_ = Now();
     keyspace_.Heal();
+    keyspace_.SweepLocksSoon();
     for (const auto& mount : mounts_) mount->process().Heal();
     visitor_->leased.session->Heal();
     fibers_.Spawn([this] { WriteToEverySlot(); });
