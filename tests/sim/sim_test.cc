@@ -66,6 +66,11 @@ TEST(Simulation, NoNodeDiesBeforeAnAbsentFounderIsFilled) {
   EXPECT_EQ(Simulate(701300226, LoadKind::kFiles, Nodes::kChanging).failure, "");
 }
 
+// With this seed, the only mount finds the disks full before it has committed a batch.
+TEST(Simulation, AWriteBackMountBuffersAgainAfterAFullDisk) {
+  EXPECT_EQ(Simulate(802400064, LoadKind::kWriteback).failure, "");
+}
+
 // With this seed, one survivor of a recovery has a map that lacks the only other one.
 TEST(Simulation, ANodeFetchesTheMapFromAnUnknownPeer) {
   EXPECT_EQ(Simulate(206637931, LoadKind::kTransactions, Nodes::kIncidents).failure, "");

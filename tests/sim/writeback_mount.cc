@@ -19,6 +19,7 @@ BufferOptions AnyBufferOptions(std::chrono::milliseconds term, NodeId address, R
   options.age_max = term / (random.OneIn(2) ? 4 : 16);
   options.idle_max = random.OneIn(2) ? 2 * term : term / 4;
   options.wait_max = 3 * term;
+  options.full_for = term;  // the default would outlast the run
   options.client_id = address.value();
   if (random.OneIn(2)) options.batch_ops_max = 8 + random.Below(32);
   if (random.OneIn(4)) options.dirty_bytes_max = 4 << 10;
