@@ -78,7 +78,7 @@ if(NOT METARING_ANALYSIS_ONLY)
   add_test(NAME simulate_abandoned_lock COMMAND simulate snapshots 1464269169 1)
   # In a healthy cluster, an abandoned lock must not make a flushing client lose its lease.
   add_test(NAME simulate_abandoned_lock_of_block COMMAND simulate churn-leases 1580565218 1)
-  # Or make a mount's write time out.
+  # Nor must it make a mount's write time out.
   add_test(NAME simulate_abandoned_lock_of_mount COMMAND simulate mounts 702500045 1)
   set_tests_properties(simulate_abandoned_lock simulate_abandoned_lock_of_block
                        simulate_abandoned_lock_of_mount PROPERTIES LABELS sim TIMEOUT 1200)

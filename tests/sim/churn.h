@@ -3,7 +3,8 @@
 // Churn changes the nodes of a simulated cluster at random: joins, removals, cancelled removals,
 // replacements, new weights and racks, founders that lose their slots and get them back, deaths
 // that last, and returns. It stays within what the cluster promises to survive: at least three
-// nodes hold data, and a node dies only when no group counts on another dead one.
+// nodes hold data, and a node dies only when no group counts on another dead one, or on a founder
+// that has no replica yet. The replication factor drops below three only when all deaths are known.
 //
 // With `has_incidents`, it also changes the keyspace's replication factor, and loses majorities for
 // good (forced_recovery.h).

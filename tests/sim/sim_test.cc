@@ -57,12 +57,12 @@ TEST(Simulation, ARemovedReplicaWithAnOverwrittenConfigurationIsErased) {
 }
 
 // With this seed, the keyspace would get one replica just after a node has died.
-TEST(Simulation, TheReplicationFactorStaysUntilADeathIsNoticed) {
+TEST(Simulation, ChurnKeepsThreeReplicasUntilADeathIsNoticed) {
   EXPECT_EQ(Simulate(434735319, LoadKind::kTransactions, Nodes::kIncidents).failure, "");
 }
 
 // With this seed, a node would die just after a founder has returned without replicas.
-TEST(Simulation, NoNodeDiesBeforeAnAbsentFounderIsFilled) {
+TEST(Simulation, ChurnKillsNoNodeBeforeAnAbsentFounderIsFilled) {
   EXPECT_EQ(Simulate(701300226, LoadKind::kFiles, Nodes::kChanging).failure, "");
 }
 
