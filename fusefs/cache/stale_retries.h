@@ -5,19 +5,17 @@
 //
 // The kernel can end a retry without telling the mount, for example with EEXIST or EACCES. The
 // record then stays. A later rename that is taken for a retry is only slower
-// (Recalls::NoteRenamed). With leases the kernel's names are current, so a later open is safe too.
-// Without them it could use an old name, so it must reach the file in the record.
+// (Recalls::NoteRenamed). A later open is safe too, because the kernel never uses an outdated name
+// of a file (Coherence::MayCacheName).
 #ifndef METARING_FUSEFS_CACHE_STALE_RETRIES_H_
 #define METARING_FUSEFS_CACHE_STALE_RETRIES_H_
 
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
-#include <optional>
 #include <unordered_map>
 #include <utility>
 
-#include "fusefs/meta/inode.h"
 #include "kvnode/base/mutex.h"
 
 namespace metaring::fusefs {
@@ -28,10 +26,8 @@ class StaleRetries {
   // At most this many lookups after an ESTALE are taken for those of the retry.
   static constexpr int kLookupsMax = 64;
 
-  explicit StaleRetries(bool has_leases) : has_leases_(has_leases) {}
-
   // True if the thread has its retry left. It is then recorded as retrying.
-  bool BeginOpen(uint32_t thread, Ino ino) { return Begin(thread, {.file = ino}); }
+  bool BeginOpen(uint32_t thread) { return Begin(thread, {}); }
   bool BeginRename(uint32_t thread) { return Begin(thread, {.is_rename = true}); }
   // The kernel must not cache what this thread looks up.
   bool NeedsFreshNames(uint32_t thread) const {
@@ -48,19 +44,15 @@ class StaleRetries {
     count_ = threads_.size();
   }
   // A failed lookup ends an open, but a rename's target may be missing.
-  void NoteLookup(uint32_t thread, std::optional<Ino> found) {
+  void NoteLookup(uint32_t thread, bool is_found) {
     if (count_ == 0) return;
     const MutexLock lock(mutex_);
     const auto retry = threads_.find(thread);
     if (retry == threads_.end()) return;
     ++retry->second.lookups;
-    if (retry->second.is_rename) return;
-    if (found) {
-      retry->second.file = retry->second.lookups <= kLookupsMax ? found : std::nullopt;
-    } else {
-      threads_.erase(retry);
-      count_ = threads_.size();
-    }
+    if (is_found || retry->second.is_rename) return;
+    threads_.erase(retry);
+    count_ = threads_.size();
   }
 
  private:
@@ -69,9 +61,6 @@ class StaleRetries {
   struct Retry {
     bool is_rename = false;
     int64_t lookups = 0;
-    // What the retry of an open reaches: the file that it has looked up last. Through /proc/PID/fd
-    // it looks up nothing, and reaches the refused file again. Empty if no file is safe to open.
-    std::optional<Ino> file = {};
   };
 
   bool Begin(uint32_t thread, const Retry& call) {
@@ -82,15 +71,9 @@ class StaleRetries {
     const auto [retry, is_new] = threads_.try_emplace(thread, call);
     count_ = threads_.size();
     const Retry before = std::exchange(retry->second, call);
-    if (is_new || before.is_rename != call.is_rename) return true;
-    if (has_leases_ || before.file == call.file) return false;
-    // This open may be a retry after all. Then the thread's next one is a new call, and can reach
-    // the same file by a cached name.
-    retry->second.file.reset();
-    return true;
+    return is_new || before.is_rename != call.is_rename;
   }
 
-  const bool has_leases_;
   std::atomic<size_t> count_{0};
   mutable Mutex mutex_;
   std::unordered_map<uint32_t, Retry> threads_ GUARDED_BY(mutex_);

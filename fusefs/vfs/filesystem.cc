@@ -39,7 +39,6 @@ Filesystem::Filesystem(VolumeAccess volume, Options options, const Environment& 
       // The lease session of a read-only mount may not write.
       session_context_(stack_, options_.read_only ? &stack_.raw_kv() : nullptr),
       opens_(options_.wait_max),
-      retries_(stack_.leases() != nullptr),
       grants_(stack_.leases() != nullptr
                   ? std::make_unique<KernelGrants>(*stack_.leases(), context_.clock)
                   : nullptr),

@@ -1,8 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The kernel repeats a call once after ESTALE, and can end that retry without telling the mount.
 
-The thread's next open must still find a replaced file's successor. Without leases the kernel keeps
-the old name.
+The thread's next open must still find a replaced file's successor.
 """
 
 import contextlib
@@ -72,15 +71,15 @@ class EndedRetries(Sharing):
         finally:
             os.close(descriptor)
 
-    def test_after_a_retry_that_is_refused_too(self):
-        with self.link_to_a_descriptor(self.here) as link:
+    def test_after_a_retry_that_reaches_the_old_file(self):
+        # The open descriptor keeps the replaced file.
+        with self.link_to_a_descriptor(self.here) as link, open(self.there / 'log', 'rb'):
             self.replace_log()
-            self.assertEqual(errno_of(os.open, link, os.O_RDONLY), errno.ESTALE)
+            self.assertEqual(link.read_text(), 'old ')
             self.assert_appends_to_the_new_log()
 
     def test_with_leases_a_retry_opens_whichever_file_it_reaches(self):
         leased = self.sharing('three').path
-        # The open descriptor keeps the replaced file.
         with self.link_to_a_descriptor(leased) as link, open(self.there / 'log', 'rb'):
             self.replace_log()
             self.assertEqual(link.read_text(), 'old ')

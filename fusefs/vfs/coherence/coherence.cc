@@ -101,6 +101,14 @@ Result<Coherence::KernelInode> Coherence::PrepareEntry(const Node& node, FlushMa
   return KernelInode{std::move(inode), parts_.inodes.aliases().NodeIdOf(ino)};
 }
 
+// OPEN and SETATTR carry an inode but no name. Without leases, only a lookup in the same system call
+// shows that no other client has replaced the file. Directories stay cached, as with NFS.
+bool Coherence::MayCacheName(const Inode& inode) const {
+  const Options& options = parts_.options;
+  const bool is_unprotected = options.shared && parts_.leases == nullptr && !options.is_snapshot;
+  return !is_unprotected || options.reads_stale || inode.IsDirectory();
+}
+
 Result<EntryReply> Coherence::GiveEntry(const Request& request, const Node& node, FlushMark mark,
                                         const Place& name) {
   parts_.inodes.Remember(node.ref());
@@ -116,8 +124,10 @@ Result<EntryReply> Coherence::GiveEntry(const Request& request, const Node& node
   const bool may_cache =
       parts_.pages.PrepareReply(request, inode, KernelPages::Use::kStat).value_or(false);
   const double timeout = may_cache ? GrantAttributes(request, inode, node.place) : 0;
+  const double entry_timeout =
+      MayCacheName(inode) ? GrantEntry(request, name, parts_.options.entry_timeout_seconds) : 0;
   return EntryReply{{WithBlocksShown(std::move(inode)), timeout},
-                    GrantEntry(request, name, parts_.options.entry_timeout_seconds),
+                    entry_timeout,
                     given->node_id,
                     node.inode.IsDirectory() ? parts_.inodes.RevivalsOf(node.inode.ino) : 0};
 }

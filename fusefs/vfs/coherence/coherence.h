@@ -5,7 +5,7 @@
 // A reply gets a timeout only if a lease has covered its content since the request began, and the
 // grant is recorded (cache/kernel_grants.h). Recalls invalidates those grants before the lease is
 // released. Without leases (an embedded volume, cluster version 1, delegation=off) replies get the
-// timeouts of the mount options.
+// timeouts of the mount options, as far as MayCacheName allows.
 #ifndef METARING_FUSEFS_VFS_COHERENCE_COHERENCE_H_
 #define METARING_FUSEFS_VFS_COHERENCE_COHERENCE_H_
 
@@ -66,6 +66,7 @@ class Coherence {
 
   Result<KernelInode> PrepareEntry(const Node& node, FlushMark mark);
   bool MayCacheAttributes(const Inode& inode) const;
+  bool MayCacheName(const Inode& inode) const;
   double GrantAttributes(const Request& request, const Inode& inode, const Place& record);
   double GrantEntry(const Request& request, const Place& name, double timeout_seconds);
   Inode WithBlocksShown(Inode inode) const;

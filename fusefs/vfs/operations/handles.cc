@@ -83,11 +83,9 @@ void Handles::RefreshBlocks(const Inode& inode, Handle handle) {
 Result<Node> Handles::LoadForOpen(const Request& request, Ino ino) {
   Result<Node> node = parts_.locator.Load(ino, /*opening=*/1);
   const bool is_stale = parts_.options.shared && !node && node.error().code == ErrorCode::kStale;
-  if (is_stale && parts_.retries.BeginOpen(request.thread, ino)) return node;
+  if (is_stale && parts_.retries.BeginOpen(request.thread)) return node;
   parts_.retries.End(request.thread);
-  // Of a caller in another PID namespace it is unknown whether this is its retry. Without leases
-  // its name may be old, so it gets ESTALE each time.
-  if (!is_stale || (request.thread == 0 && !parts_.has_leases)) return node;
+  if (!is_stale) return node;
   return parts_.locator.Load(ino);
 }
 
@@ -183,7 +181,7 @@ Result<CreateReply> Handles::Answer(const Request& request, const Node& node, Fl
 // once; an open that it would certainly allow is done here and leaves that retry unused.
 Result<CreateReply> Handles::CreateExisting(const Request& request, const Node& found, int flags) {
   if (!found.inode.IsRegular() || !OwnerMayOpen(request, found.inode, flags)) {
-    parts_.retries.BeginOpen(request.thread, found.inode.ino);
+    parts_.retries.BeginOpen(request.thread);
     return Fail(ErrorCode::kStale, "another client created the name first");
   }
   // The table must know where it is while it is opened.

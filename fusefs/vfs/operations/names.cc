@@ -130,7 +130,7 @@ Result<EntryReply> Names::Lookup(const Request& request, Ino parent, const std::
   const FlushMark mark = parts_.attributes.Mark();
   Result<Node> node = Find(parent, name);
   const Place place = name == "." || name == ".." ? Place{} : Place{parent, name};
-  parts_.retries.NoteLookup(request.thread, node ? std::optional(node->inode.ino) : std::nullopt);
+  parts_.retries.NoteLookup(request.thread, node.has_value());
   if (node && parts_.options.shared && node->inode.IsDirectory() && !place.own()) {
     NoteDirectoryFound(request, parent, *node);
   }

@@ -7,84 +7,54 @@ namespace metaring::fusefs {
 namespace {
 
 constexpr uint32_t kThread = 7;
-constexpr Ino kRefused{10};
-constexpr Ino kSuccessor{11};
-constexpr Ino kOther{12};
 
-TEST(StaleRetries, AnOpenIsRepeatedForTheFileThatItFinds) {
-  StaleRetries retries(/*has_leases=*/false);
-  ASSERT_TRUE(retries.BeginOpen(kThread, kRefused));
-  retries.NoteLookup(kThread, kSuccessor);
+TEST(StaleRetries, AnOpenIsRepeatedOnceWithOrWithoutALookup) {
+  StaleRetries retries;
+  ASSERT_TRUE(retries.BeginOpen(kThread));
+  EXPECT_FALSE(retries.BeginOpen(kThread));
+  retries.NoteLookup(kThread, /*is_found=*/true);
   EXPECT_TRUE(retries.NeedsFreshNames(kThread));
-  EXPECT_FALSE(retries.BeginOpen(kThread, kSuccessor));
+  EXPECT_FALSE(retries.BeginOpen(kThread));
+  retries.End(kThread);
+  EXPECT_TRUE(retries.BeginOpen(kThread));
 }
 
-TEST(StaleRetries, AnOpenIsRepeatedForTheSameFileOnlyWithoutALookup) {
-  StaleRetries retries(/*has_leases=*/false);
-  ASSERT_TRUE(retries.BeginOpen(kThread, kRefused));
-  EXPECT_FALSE(retries.BeginOpen(kThread, kRefused));
-  retries.NoteLookup(kThread, kSuccessor);
-  EXPECT_TRUE(retries.BeginOpen(kThread, kRefused));
-}
-
-TEST(StaleRetries, AnOpenEndsAfterALimitedNumberOfLookups) {
-  StaleRetries retries(/*has_leases=*/false);
-  ASSERT_TRUE(retries.BeginOpen(kThread, kRefused));
+TEST(StaleRetries, AnOpenStopsCachingForALimitedNumberOfLookupsAndGetsNoSecondRetry) {
+  StaleRetries retries;
+  ASSERT_TRUE(retries.BeginOpen(kThread));
   for (int lookup = 0; lookup <= StaleRetries::kLookupsMax; ++lookup) {
     EXPECT_TRUE(retries.NeedsFreshNames(kThread));
-    retries.NoteLookup(kThread, kOther);
+    retries.NoteLookup(kThread, /*is_found=*/true);
   }
   EXPECT_FALSE(retries.NeedsFreshNames(kThread));
-  EXPECT_TRUE(retries.BeginOpen(kThread, kOther));
+  EXPECT_FALSE(retries.BeginOpen(kThread));
 }
 
 TEST(StaleRetries, AnOpenEndsAtAMissingName) {
-  StaleRetries retries(/*has_leases=*/false);
-  ASSERT_TRUE(retries.BeginOpen(kThread, kRefused));
-  retries.NoteLookup(kThread, std::nullopt);
+  StaleRetries retries;
+  ASSERT_TRUE(retries.BeginOpen(kThread));
+  retries.NoteLookup(kThread, /*is_found=*/false);
   EXPECT_FALSE(retries.NeedsFreshNames(kThread));
-  EXPECT_TRUE(retries.BeginOpen(kThread, kRefused));
+  EXPECT_TRUE(retries.BeginOpen(kThread));
 }
 
-TEST(StaleRetries, ACallThatTheKernelHasEndedLeavesOtherCallsTheirRetry) {
-  StaleRetries retries(/*has_leases=*/false);
-  ASSERT_TRUE(retries.BeginOpen(kThread, kRefused));
-  retries.NoteLookup(kThread, kSuccessor);
-  EXPECT_TRUE(retries.BeginOpen(kThread, kOther));
+TEST(StaleRetries, ACallThatTheKernelHasEndedLeavesTheOtherKindOfCallItsRetry) {
+  StaleRetries retries;
+  ASSERT_TRUE(retries.BeginOpen(kThread));
+  retries.NoteLookup(kThread, /*is_found=*/true);
   EXPECT_TRUE(retries.BeginRename(kThread));
-  retries.NoteLookup(kThread, kOther);
-  EXPECT_TRUE(retries.BeginOpen(kThread, kOther));
-}
-
-TEST(StaleRetries, AnOpenThatMayHaveBeenARetryLeavesNoFileToOpenWithoutALookup) {
-  for (const int lookups : {1, StaleRetries::kLookupsMax + 1}) {
-    StaleRetries retries(/*has_leases=*/false);
-    ASSERT_TRUE(retries.BeginOpen(kThread, kRefused));
-    for (int lookup = 0; lookup < lookups; ++lookup) retries.NoteLookup(kThread, kOther);
-    ASSERT_TRUE(retries.BeginOpen(kThread, kSuccessor));
-    EXPECT_TRUE(retries.BeginOpen(kThread, kSuccessor));
-    retries.NoteLookup(kThread, kOther);
-    EXPECT_FALSE(retries.BeginOpen(kThread, kOther));
-  }
-}
-
-TEST(StaleRetries, WithLeasesAnOpenIsRepeatedForAnyFileAfterAnyNumberOfLookups) {
-  StaleRetries retries(/*has_leases=*/true);
-  ASSERT_TRUE(retries.BeginOpen(kThread, kRefused));
-  for (int lookup = 0; lookup <= StaleRetries::kLookupsMax; ++lookup) {
-    retries.NoteLookup(kThread, kOther);
-  }
-  EXPECT_FALSE(retries.BeginOpen(kThread, kSuccessor));
+  retries.NoteLookup(kThread, /*is_found=*/true);
+  EXPECT_TRUE(retries.BeginOpen(kThread));
 }
 
 TEST(StaleRetries, ARenameStopsCachingForALimitedNumberOfLookupsAndGetsNoSecondRetry) {
-  StaleRetries retries(/*has_leases=*/false);
+  StaleRetries retries;
   ASSERT_TRUE(retries.BeginRename(kThread));
   for (int lookup = 0; lookup < StaleRetries::kLookupsMax; ++lookup) {
-    retries.NoteLookup(kThread, std::nullopt);
+    retries.NoteLookup(kThread, /*is_found=*/false);
     EXPECT_TRUE(retries.NeedsFreshNames(kThread));
   }
-  retries.NoteLookup(kThread, kOther);
+  retries.NoteLookup(kThread, /*is_found=*/true);
   EXPECT_FALSE(retries.NeedsFreshNames(kThread));
   EXPECT_FALSE(retries.BeginRename(kThread));
 }
