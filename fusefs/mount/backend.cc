@@ -133,8 +133,12 @@ vfs::Options CoreOptionsOf(const MountPlan& plan, const Backend& backend) {
   const MountOptions& given = plan.options;
   vfs::Options options;
   options.shared = !plan.source.embedded();
+  options.is_snapshot = !given.snapshot.empty();
+  options.reads_stale = ReadsStale(opened);
   options.attr_timeout_seconds = given.attr_timeout_seconds.value_or(options.shared ? 1 : kLong);
-  options.entry_timeout_seconds = given.entry_timeout_seconds.value_or(options.shared ? 1 : kLong);
+  const double shared_entry_seconds = MustPollNames(options, leases != nullptr) ? 0 : 1;
+  options.entry_timeout_seconds =
+      given.entry_timeout_seconds.value_or(options.shared ? shared_entry_seconds : kLong);
   options.negative_timeout_seconds =
       given.negative_timeout_seconds.value_or(options.shared ? 0 : kLong);
   // After a crash, nobody knows which of the kernel's entries are wrong.
@@ -148,8 +152,6 @@ vfs::Options CoreOptionsOf(const MountPlan& plan, const Backend& backend) {
   options.directory_atime = given.directory_atime;
   options.sync = given.sync;
   options.read_only = given.read_only;
-  options.is_snapshot = !given.snapshot.empty();
-  options.reads_stale = ReadsStale(opened);
   options.lock_keeper = LockKeeperOf(given, options.shared);
   if (options.shared) options.wait_max = OperationTime(given);
   options.subdirectory = given.subdirectory;

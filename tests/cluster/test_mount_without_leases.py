@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A mount without leases opens the file that has the name now, whatever `entry_timeout` is."""
+"""On a mount without leases, a path leads to the file that has it now."""
 
 import contextlib
 import fcntl
 import os
+import shutil
 
 from harness import main
 from test_mount_coherence import Sharing
@@ -19,6 +20,8 @@ def locked(path):
 
 
 class ReplacedFiles(Sharing):
+    """The names of files are current whatever `entry_timeout` is."""
+
     def setUp(self):
         super().setUp()
         self.here = self.sharing('one', CACHED).path
@@ -95,6 +98,40 @@ class ReplacedFiles(Sharing):
         with open(reader / 'log', 'rb'):
             self.replace_log()
             self.assertEqual((reader / 'log').read_text(), 'new ')
+
+
+class ReplacedDirectories(Sharing):
+    """By default, the names of directories are current too."""
+
+    def setUp(self):
+        super().setUp()
+        self.here = self.sharing('one', 'delegation=off').path
+        self.there = self.sharing('two', 'delegation=off').path
+        (self.there / 'build').mkdir()
+        (self.there / 'build/log').write_text('old ')
+        self.assertEqual((self.here / 'build/log').read_text(), 'old ')
+
+    def assert_appends_to_a_new_directory(self):
+        (self.there / 'build').mkdir()
+        (self.there / 'build/log').write_text('new ')
+        with open(self.here / 'build/log', 'a', encoding='ascii') as log:
+            log.write('line')
+        self.assertEqual((self.there / 'build/log').read_text(), 'new line')
+
+    def test_a_removed_directory(self):
+        shutil.rmtree(self.there / 'build')
+        self.assert_appends_to_a_new_directory()
+
+    def test_a_renamed_directory(self):
+        os.rename(self.there / 'build', self.there / 'previous')
+        self.assert_appends_to_a_new_directory()
+        self.assertEqual((self.there / 'previous/log').read_text(), 'old ')
+
+    def test_a_directory_whose_name_now_belongs_to_a_file(self):
+        os.rename(self.there / 'build', self.there / 'previous')
+        (self.there / 'build').touch()
+        (self.here / 'build').chmod(0o604)
+        self.assertEqual((self.there / 'build').stat().st_mode & 0o777, 0o604)
 
 
 if __name__ == '__main__':

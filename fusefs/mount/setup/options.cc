@@ -247,7 +247,7 @@ std::vector<Option> KernelOptions() {
       {{"attr_timeout", K::kSeconds, "embedded 86400, cluster 1",
         "seconds for which the kernel caches attributes"},
        SetSeconds<&M::attr_timeout_seconds>},
-      {{"entry_timeout", K::kSeconds, "embedded 86400, cluster 1",
+      {{"entry_timeout", K::kSeconds, "embedded 86400, cluster 1, no leases 0",
         "seconds for which the kernel caches names"},
        SetSeconds<&M::entry_timeout_seconds>},
       {{"negative_timeout", K::kSeconds, "embedded 86400, cluster 0",

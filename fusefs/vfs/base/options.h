@@ -52,6 +52,11 @@ struct Options {
   uint64_t seed = 0;          // random: the ids of the mount's requests are drawn from it
 };
 
+// The mount should see what other clients change, but no recall tells it when.
+inline bool MustPollNames(const Options& options, bool has_leases) {
+  return options.shared && !has_leases && !options.is_snapshot && !options.reads_stale;
+}
+
 }  // namespace metaring::fusefs::vfs
 
 #endif  // METARING_FUSEFS_VFS_BASE_OPTIONS_H_

@@ -101,12 +101,10 @@ Result<Coherence::KernelInode> Coherence::PrepareEntry(const Node& node, FlushMa
   return KernelInode{std::move(inode), parts_.inodes.aliases().NodeIdOf(ino)};
 }
 
-// OPEN and SETATTR carry an inode but no name. Without leases, only a lookup in the same system call
-// shows that no other client has replaced the file. Directories stay cached, as with NFS.
+// OPEN and SETATTR carry an inode but no name. Without leases, only a lookup in the same system
+// call shows that no other client has replaced the file. Users may opt to cache directories' names.
 bool Coherence::MayCacheName(const Inode& inode) const {
-  const Options& options = parts_.options;
-  const bool is_unprotected = options.shared && parts_.leases == nullptr && !options.is_snapshot;
-  return !is_unprotected || options.reads_stale || inode.IsDirectory();
+  return inode.IsDirectory() || !MustPollNames(parts_.options, parts_.leases != nullptr);
 }
 
 Result<EntryReply> Coherence::GiveEntry(const Request& request, const Node& node, FlushMark mark,
