@@ -5,8 +5,8 @@
 //
 // The kernel can end a retry without telling the mount, for example with EEXIST or EACCES. The
 // record then stays. A later rename that is taken for a retry is only slower
-// (Recalls::NoteRenamed). A later open is safe too, because the kernel never uses an outdated name
-// of a file (Coherence::MayCacheName).
+// (Recalls::NoteRenamed). A later open is safe too, because the kernel uses no outdated name of a
+// file (Coherence::MayCacheName). Only a mount with read_mode=stale can then read a replaced file.
 #ifndef METARING_FUSEFS_CACHE_STALE_RETRIES_H_
 #define METARING_FUSEFS_CACHE_STALE_RETRIES_H_
 
