@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(metaring VERSION 0.3.0 LANGUAGES C CXX
         DESCRIPTION "A replicated key-value store for file metadata that you can mount")
 
-set(CMAKE_CXX_STANDARD 20)
+set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
+# No source uses modules, and sources that are scanned for them are left out of unity builds.
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
 
@@ -26,6 +28,7 @@ endif()
 # no other clone could use it.
 add_compile_options(-fmacro-prefix-map=${CMAKE_SOURCE_DIR}/=)
 
+include(packaging/toolchain.cmake)
 include(GNUInstallDirs)
 # Where Debian looks for libraries, below any prefix: its packages are made of any build.
 if(CMAKE_INSTALL_LIBDIR STREQUAL "lib" AND CMAKE_LIBRARY_ARCHITECTURE)
@@ -84,13 +87,6 @@ if(METARING_FUZZ)
   # (wire_checks.h).
   add_compile_options(-fsanitize=fuzzer-no-link -fno-sanitize=enum -fno-sanitize-recover=undefined)
 endif()
-# Debian's cross compilers do not find lld.
-if(NOT METARING_ANALYSIS_ONLY AND NOT CMAKE_CROSSCOMPILING)
-  find_program(LLD ld.lld)
-  if(LLD)
-    add_link_options(-fuse-ld=lld)
-  endif()
-endif()
 include_directories(${CMAKE_SOURCE_DIR})
 
 # All presets but debug compile up to 28 sources of a library, or 12 of a program, as one unit
@@ -127,7 +123,7 @@ function(metaring_binary name)
       install(TARGETS ${name} COMPONENT ${name} RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
     endif()
   endif()
-  target_link_libraries(${name} PRIVATE ${ARG_DEPS})
+  target_link_libraries(${name} PRIVATE ${ARG_DEPS} metaring_runtime)
 endfunction()
 
 # metaring_test(NAME [ONE_THREAD] SOURCES... DEPS targets... [LABEL unit|sim]): a googletest binary
@@ -147,7 +143,7 @@ function(metaring_test name)
   if(ARG_LABEL STREQUAL unit)
     metaring_cold(${name})
   endif()
-  target_link_libraries(${name} PRIVATE ${ARG_DEPS} GTest::gtest GTest::gtest_main)
+  target_link_libraries(${name} PRIVATE ${ARG_DEPS} GTest::gtest GTest::gtest_main metaring_runtime)
   add_test(NAME ${name} COMMAND ${name})
   set_tests_properties(${name} PROPERTIES LABELS ${ARG_LABEL} TIMEOUT 1200 PROCESSORS 2)
 endfunction()

@@ -57,6 +57,7 @@ else
   fail "cannot build for \"$arch\" on $native; only arm64 can be cross-compiled"
 fi
 "$root/packaging/deps.sh" "${groups[@]}" >&2
+PATH=$root/build/toolchain/bin:$PATH
 
 if [[ -n $build ]]; then
   triplet=$(dpkg-architecture --host-arch "$arch" --query DEB_HOST_MULTIARCH 2>/dev/null)

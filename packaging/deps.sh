@@ -1,8 +1,9 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# deps.sh: installs the Debian packages that Metaring needs. If none is missing it prints nothing
-# and does not use the network. Otherwise it needs root or sudo.
+# deps.sh: installs the Debian packages that Metaring needs, after toolchain.sh has provided GCC and
+# CMake. If nothing is missing it prints nothing and does not use the network. Otherwise it needs
+# root or sudo.
 set -euo pipefail
 
 usage() {
@@ -21,12 +22,14 @@ Without arguments it installs every group but arm64. Each group includes `build`
 USAGE
 }
 
-readonly BUILD=(libboost-dev g++ cmake ninja-build ccache lld pkg-config python3 thrift-compiler)
+# Debian's g++ brings the C library's headers. The tests also compile clients of libmetaring and
+# the earlier releases with it.
+readonly BUILD=(libboost-dev g++ ninja-build ccache lld pkg-config python3 thrift-compiler)
 # Mounting, and the commands that quickstart.sh suggests.
 readonly MOUNT=(fuse3 mount util-linux attr git)
-readonly LINT=(clang clang-tidy clang-format shellcheck mandoc manpages-dev flake8 mypy)
-# llvm has the symbolizer, without which reports name no functions.
-readonly SANITIZE=(clang libclang-rt-dev llvm)
+readonly LINT=(clang-22 clang-tidy-22 clang-format shellcheck mandoc manpages-dev flake8 mypy)
+# llvm-22 has the symbolizer, without which reports name no functions.
+readonly SANITIZE=(clang-22 libclang-rt-22-dev llvm-22)
 # What is linked. On Debian 13, libtcmalloc-minimal4t64 provides libtcmalloc-minimal4.
 readonly LIBRARIES=(libfuse3-dev liblmdb-dev libthrift-dev libspdlog-dev libfmt-dev
   libxxhash-dev libzstd-dev libssl-dev libboost-context-dev libsystemd-dev libgtest-dev libmount-dev
@@ -67,6 +70,8 @@ for group in "$@"; do
     *) usage >&2; echo "deps.sh: unknown group $group" >&2; exit 2 ;;
   esac
 done
+
+"$(dirname -- "$0")/toolchain.sh"
 
 # Every name that an installed package has or provides, as NAME:ARCH. Native ones also as NAME.
 installed_names() {

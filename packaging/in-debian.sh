@@ -12,6 +12,7 @@ usage: packaging/in-debian.sh [--root DIR] [--mirror URL] 12|13 [COMMAND...]
 
 Runs COMMAND (default: a shell) as root in a minimal Debian 12 or 13, which is created on first use.
 The source tree is read-only there, and its build/ is DIR/build. Delete DIR to start afresh.
+GCC and CMake are installed there with the micromamba of this machine.
   --root DIR     where that Debian is kept (default: build/debian-12 or build/debian-13)
   --mirror URL   the Debian mirror of a new root (default: that of mmdebstrap)
 
@@ -62,6 +63,7 @@ if [[ ! -e $root ]]; then
 fi
 [[ -f $marker && $(<"$marker") == "$release" ]] ||
   fail "$root is not a complete Debian $release created by this script; choose another --root"
+"$tree/packaging/toolchain.sh" --into "$root/build/toolchain"
 
 enter() {  # TREE ROOT COMMAND...
   local tree=$1 root=$2 history
@@ -93,7 +95,8 @@ enter() {  # TREE ROOT COMMAND...
 
 [[ -d $tree/build ]] ||
   install -d -o "$(stat -c %u "$tree")" -g "$(stat -c %g "$tree")" "$tree/build"
-environment=(HOME=/root LC_ALL=C.UTF-8 PATH=/usr/sbin:/usr/bin:/sbin:/bin "TERM=${TERM:-dumb}")
+environment=(HOME=/root LC_ALL=C.UTF-8 "TERM=${TERM:-dumb}")
+environment+=(PATH=/src/build/toolchain/bin:/usr/sbin:/usr/bin:/sbin:/bin)
 environment+=(GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0=safe.directory "GIT_CONFIG_VALUE_0=*")
 for name in "${!METARING_@}"; do
   environment+=("$name=${!name}")

@@ -68,6 +68,7 @@ SAY
 }
 
 "$root/packaging/deps.sh" build
+PATH=$root/build/toolchain/bin:$PATH
 
 source=$(mounted_source)
 if [[ -n $source ]] && ! stat "$mountpoint" >/dev/null 2>&1; then
@@ -86,10 +87,10 @@ if [[ -n $source ]]; then
   echo "Already mounted."
 else
   if [[ -e $fusefs ]]; then
-    cmake --preset release -Wno-dev >/dev/null
+    cmake --preset release >/dev/null
     cmake --build --preset release -j "$jobs" --target fusefs
   else
-    cmake --preset first-mount -Wno-dev >/dev/null
+    cmake --preset first-mount >/dev/null
     cmake --build --preset first-mount -j "$jobs" --target fusefs
     # An upgrade runs the program at the path of the first one.
     mkdir -p "${fusefs%/*}"
@@ -111,7 +112,7 @@ You can use the mount now, from another terminal. Building the optimized fusefs,
 the Python client takes some more minutes (log: $log).
 Ctrl-C stops the build and leaves the volume mounted.
 SAY
-cmake --preset release -Wno-dev >/dev/null
+cmake --preset release >/dev/null
 cmake --build --preset release -j "$jobs" --target fusefs kvctl kvnode python_client &>"$log" || {
   tail -n 40 "$log" >&2
   fail "the volume is mounted, but building the other programs failed; see $log"

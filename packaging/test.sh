@@ -65,6 +65,7 @@ fi
 readonly DEEP=(/usr/bin/python3 -B tests/deep/deep.py "${deep_parts[@]}" "$@")
 
 cd "$(dirname -- "$0")/.."
+PATH=$PWD/build/toolchain/bin:$PATH
 readonly JOBS=${METARING_JOBS:-$(nproc)}
 failed=()
 results=()
@@ -74,7 +75,7 @@ heading() { printf '\n== %s (%s)\n' "$*" "$(date -u +%H:%M:%S)"; }
 run_ctest() {  # BUILD_PRESET TEST_PRESET JOBS
   local junit=$PWD/build/$1/$2.xml status=0
   heading "build $1"
-  cmake --preset "$1" -Wno-dev >/dev/null && cmake --build --preset "$1" -j "$JOBS" || return
+  cmake --preset "$1" >/dev/null && cmake --build --preset "$1" -j "$JOBS" || return
   heading tests
   rm -f "$junit"
   ctest --preset "$2" -j "$3" --output-junit "$junit" || status=$?

@@ -24,10 +24,11 @@ target_link_options(metaring PRIVATE
   -Wl,--whole-archive $<TARGET_FILE:metaring_api> $<TARGET_FILE:metaring_fs_path>
   -Wl,--no-whole-archive)
 add_dependencies(metaring metaring_api metaring_fs_path)
-target_link_libraries(metaring PRIVATE metaring_fs_path metaring_api)
+target_link_libraries(metaring PRIVATE metaring_fs_path metaring_api metaring_runtime)
 target_include_directories(metaring
   INTERFACE $<BUILD_INTERFACE:${CMAKE_SOURCE_DIR}/kvnode/client>
             $<INSTALL_INTERFACE:${CMAKE_INSTALL_INCLUDEDIR}>)
+# The public headers stay C++20, with tl::expected, because released programs are built that way.
 target_compile_features(metaring INTERFACE cxx_std_20)
 target_link_options(metaring PRIVATE
   -Wl,--version-script=${api}/exports.map -Wl,--as-needed -Wl,--gc-sections)
@@ -45,13 +46,17 @@ set(script "CREATE ${CMAKE_CURRENT_BINARY_DIR}/libmetaring.a\n")
 foreach(part ${parts})
   string(APPEND script "ADDLIB $<TARGET_FILE:${part}>\n")
 endforeach()
-string(APPEND script "ADDMOD $<TARGET_OBJECTS:metaring_version>\nSAVE\nEND\n")
+set(objects $<TARGET_OBJECTS:metaring_version> $<TARGET_OBJECTS:metaring_libstdcxx_compat>)
+foreach(object ${objects})
+  string(APPEND script "ADDMOD ${object}\n")
+endforeach()
+string(APPEND script "SAVE\nEND\n")
 file(GENERATE OUTPUT ${CMAKE_CURRENT_BINARY_DIR}/libmetaring.mri CONTENT "${script}")
 add_custom_command(
   OUTPUT ${CMAKE_CURRENT_BINARY_DIR}/libmetaring.a
   COMMAND ${CMAKE_AR} -M < ${CMAKE_CURRENT_BINARY_DIR}/libmetaring.mri
   COMMAND ${CMAKE_RANLIB} ${CMAKE_CURRENT_BINARY_DIR}/libmetaring.a
-  DEPENDS ${parts} metaring_version
+  DEPENDS ${parts} ${objects}
   VERBATIM)
 add_custom_target(metaring_static ALL DEPENDS ${CMAKE_CURRENT_BINARY_DIR}/libmetaring.a)
 

@@ -21,20 +21,9 @@ void AppendLittle(Bytes& out, T v) {
   out.append(raw, sizeof(T));
 }
 
-// Between the machine's order, which is little-endian, and the other.
-uint16_t Swapped(uint16_t v) {
-  return __builtin_bswap16(v);
-}
-uint32_t Swapped(uint32_t v) {
-  return __builtin_bswap32(v);
-}
-uint64_t Swapped(uint64_t v) {
-  return __builtin_bswap64(v);
-}
-
 template <typename T>
 void AppendBig(Bytes& out, T v) {
-  AppendLittle(out, Swapped(v));
+  AppendLittle(out, std::byteswap(v));
 }
 
 // Zero when there are not enough.
@@ -42,7 +31,7 @@ template <typename T>
 T LoadBig(ByteView raw) {
   T v = 0;
   if (raw.size() == sizeof v) std::memcpy(&v, raw.data(), sizeof v);
-  return Swapped(v);
+  return std::byteswap(v);
 }
 
 }  // namespace

@@ -247,8 +247,8 @@ LogIndex Core::MajorityMatch() const {
     if (member.role != MemberRole::kVoter) continue;
     matches[count++] = Counts(member.node) ? MatchOf(member.node) : LogIndex();
   }
-  const auto end = matches.begin() + static_cast<std::ptrdiff_t>(count);
-  std::sort(matches.begin(), end, std::greater<>());
+  // The unused entries are zero, so they sort last.
+  std::sort(matches.begin(), matches.end(), std::greater<>());
   return matches[configuration.majority() - 1];
 }
 

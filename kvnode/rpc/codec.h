@@ -16,6 +16,7 @@
 #include <thrift/transport/TTransport.h>
 
 #include <array>
+#include <bit>
 #include <cstring>
 #include <memory>
 #include <string>
@@ -152,20 +153,14 @@ class Protocol : public apache::thrift::protocol::TBinaryProtocolT<MemoryTranspo
 
  private:
   template <typename Number>
-  static Number Swapped(Number value) {
-    if constexpr (sizeof value == 2) return static_cast<Number>(__builtin_bswap16(value));
-    if constexpr (sizeof value == 4) return static_cast<Number>(__builtin_bswap32(value));
-    if constexpr (sizeof value == 8) return static_cast<Number>(__builtin_bswap64(value));
-  }
-  template <typename Number>
   Number TakeBig() {
     Number value;
     std::memcpy(&value, memory_.Take(sizeof value), sizeof value);
-    return Swapped(value);
+    return std::byteswap(value);
   }
   template <typename Number>
   static void StoreBig(char* out, Number value) {
-    value = Swapped(value);
+    value = std::byteswap(value);
     std::memcpy(out, &value, sizeof value);
   }
 

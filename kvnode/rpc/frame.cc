@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <array>
+#include <bit>
 #include <cstring>
 #include <string>
 #include <utility>
@@ -23,7 +24,7 @@ uint32_t LoadBigU32(const char* p) {
 }
 
 void StoreBigU32(char* p, uint32_t v) {
-  v = __builtin_bswap32(v);
+  v = std::byteswap(v);
   std::memcpy(p, &v, sizeof v);
 }
 

@@ -58,7 +58,7 @@ file(GLOB files RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS test_*.py
 if(METARING_SANITIZE)
   # These test scripts and installed files, and link programs with the system's compiler.
   list(REMOVE_ITEM files test_install.py test_library.py test_library_abi.py test_packages.py
-                         test_scripts.py)
+                         test_runtime.py test_scripts.py)
 endif()
 foreach(file ${files})
   string(REGEX REPLACE "^test_(.*)\\.py$" "cluster_\\1" name ${file})

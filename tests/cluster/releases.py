@@ -18,6 +18,7 @@ import sys
 from harness import ROOT, run
 
 PROGRAMS = ('kvnode', 'kvctl', 'fusefs')
+DEBIAN_CXX = '/usr/bin/c++'
 
 
 class MissingCommit(Exception):
@@ -119,7 +120,9 @@ def _build(release, result, keep):
     unpack(release, source)
     print(f'building release {release.name} in {source}', flush=True)
     # The release's own preset uses ccache, with the flags of any earlier build of that commit.
-    subprocess.run(['cmake', '--preset', 'release'], cwd=source, check=True)
+    # Releases were built with Debian's compiler, and a newer one fails on their -Werror.
+    subprocess.run(['cmake', '--preset', 'release', f'-DCMAKE_CXX_COMPILER={DEBIAN_CXX}'],
+                   cwd=source, check=True)
     _make(source, *PROGRAMS, 'python_client')
     kept = source / 'build/kept'  # build-deb.sh writes nowhere else in its tree
     keep(source, kept)

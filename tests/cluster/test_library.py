@@ -12,6 +12,7 @@ import subprocess
 import tempfile
 
 from harness import ROOT, main, run
+from releases import DEBIAN_CXX
 from test_mount_cluster import MountTest  # pylint: disable=wrong-import-order
 
 BUILD = pathlib.Path(os.environ.get('METARING_BUILD', ROOT / 'build/release'))
@@ -59,13 +60,18 @@ class InstalledLibrary(MountTest):
 
     def test_cmake_finds_both_libraries(self):
         build = self.directory / 'build'
-        run('cmake', '-S', EXAMPLE, '-B', build, f'-DCMAKE_PREFIX_PATH={self.prefix}')
+        # This compiler may be newer than Debian's, and its programs then need its own runtime.
+        runtime = pathlib.Path(run('c++', '-print-file-name=libstdc++.so.6').strip()).resolve()
+        run('cmake', '-S', EXAMPLE, '-B', build, f'-DCMAKE_PREFIX_PATH={self.prefix}',
+            f'-DCMAKE_BUILD_RPATH={runtime.parent}')
         run('cmake', '--build', build)
         self.check(build / 'address_book_metaring')
+        self.check(build / 'address_book_static')
 
     def test_the_static_library_needs_no_shared_one(self):
         build = self.directory / 'build'
-        run('cmake', '-S', EXAMPLE, '-B', build, f'-DCMAKE_PREFIX_PATH={self.prefix}')
+        run('cmake', '-S', EXAMPLE, '-B', build, f'-DCMAKE_PREFIX_PATH={self.prefix}',
+            f'-DCMAKE_CXX_COMPILER={DEBIAN_CXX}')
         run('cmake', '--build', build, '--target', 'address_book_static')
         needed = run('readelf', '-d', build / 'address_book_static')
         self.assertNotIn('libmetaring', needed)
@@ -77,8 +83,8 @@ class InstalledLibrary(MountTest):
             ['pkg-config', f'--define-variable=prefix={self.prefix}', '--cflags', '--libs',
              'metaring'], env=environment, capture_output=True, text=True, check=True)
         program = self.directory / 'address_book'
-        run('c++', '-std=c++20', '-Wall', '-Wextra', '-Werror', EXAMPLE / 'address_book.cc', '-o',
-            program, *flags.stdout.split())
+        run(DEBIAN_CXX, '-std=c++20', '-Wall', '-Wextra', '-Werror', EXAMPLE / 'address_book.cc',
+            '-o', program, *flags.stdout.split())
         self.check(program)
 
     def test_headers_show_nothing_of_ours(self):

@@ -8,7 +8,7 @@ import re
 import shutil
 
 from harness import ROOT, main, run
-from releases import RELEASES, MissingCommit, unpack
+from releases import DEBIAN_CXX, RELEASES, MissingCommit, unpack
 from test_mount_cluster import MountTest
 
 LIBRARY = pathlib.Path(os.environ.get('METARING_BUILD', ROOT / 'build/release'), 'fusefs/path')
@@ -33,7 +33,7 @@ class ReleasedHeaders(MountTest):
         return self.headers_of(self.directory / name)
 
     def compiled(self, source, headers):
-        run('c++', '-std=c++20', '-I', headers, source, '-o', headers / 'program',
+        run(DEBIAN_CXX, '-std=c++20', '-I', headers, source, '-o', headers / 'program',
             LIBRARY / 'libmetaring.so', f'-Wl,-rpath,{LIBRARY}')
         return headers / 'program'
 

@@ -3,7 +3,7 @@
 #
 # The scripts run in a copy of packaging/, on a machine that seems to have no package installed.
 # Stand-ins for apt-get, cmake and ctest record how they are called. fusefs and the mount are real.
-"""packaging/quickstart.sh, test.sh and deps.sh."""
+"""packaging/quickstart.sh, test.sh, deps.sh and toolchain.sh."""
 
 import os
 import pathlib
@@ -12,12 +12,17 @@ import shutil
 from harness import FUSEFS, ROOT, ClusterTest, is_mountpoint, main, needs_root, run
 
 STAND_IN = """#!/bin/bash
+[[ $1 != --version ]] || exec echo cmake version 4.4.0
 state=unmounted
 grep -q " $MOUNTPOINT " /proc/self/mountinfo && state=mounted
 echo "$state ${0##*/} $*" >>"$CALLS"
 [[ $* != *--output-junit* ]] || echo "$JUNIT" >"${!#}"
 [[ $* != *--build*first-mount* ]] || install -D "$FUSEFS" build/first-mount/bin/fusefs
 [[ "${0##*/} $*" != "${FAILING:-none}"* ]]
+"""
+MICROMAMBA = STAND_IN + """(($? == 0)) || exit
+mkdir -p "$TOOLCHAIN/gcc/lib/gcc/target/16"
+echo "%{T*} %{!static:-rpath $TOOLCHAIN/gcc/lib}" >"$TOOLCHAIN/gcc/lib/gcc/target/16/specs"
 """
 ALL_PROGRAMS = 'fusefs kvctl kvnode python_client'
 JUNIT = """<testsuite><testcase name="lint_tidy" status="notrun"><system-out>...
@@ -48,7 +53,8 @@ class Scripts(ClusterTest):
         self.calls.write_text('')
         environment = dict(os.environ, PATH=f'{self.programs}:{os.environ["PATH"]}',
                            CALLS=str(self.calls), MOUNTPOINT=str(self.mountpoint),
-                           FAILING=failing, METARING_JOBS='2', JUNIT=JUNIT, FUSEFS=FUSEFS)
+                           FAILING=failing, METARING_JOBS='2', JUNIT=JUNIT, FUSEFS=FUSEFS,
+                           TOOLCHAIN=str(self.tree / 'build/toolchain'))
         return run(self.tree / 'packaging' / name, *arguments, status=status, env=environment)
 
     def quickstart(self, *arguments, **options):
@@ -70,7 +76,7 @@ class Scripts(ClusterTest):
     def test_quickstart_installs_little_and_mounts_before_it_builds_the_rest(self):
         self.quickstart()
         self.assertLessEqual({'g++', 'fuse3'}, self.installed())
-        self.assertFalse({'chromium-headless-shell', 'lintian', 'clang'} & self.installed())
+        self.assertFalse({'chromium-headless-shell', 'lintian', 'clang-22'} & self.installed())
         self.assertEqual(self.builds(),
                          [('unmounted', 'fusefs'), ('mounted', ALL_PROGRAMS)])
 
@@ -100,7 +106,7 @@ class Scripts(ClusterTest):
 
     def test_the_default_test_run_has_linters_but_no_packaging_tools(self):
         self.script('test.sh')
-        self.assertLessEqual({'flake8', 'mypy', 'clang-tidy', 'shellcheck', 'zsh', 'fish'},
+        self.assertLessEqual({'flake8', 'mypy', 'clang-tidy-22', 'shellcheck', 'zsh', 'fish'},
                              self.installed())
         self.assertFalse({'lintian', 'mmdebstrap'} & self.installed())
         self.assertEqual([line.partition(' --output')[0] for line in self.called('ctest')],
@@ -122,7 +128,7 @@ class Scripts(ClusterTest):
         self.assertIn('tidy on the whole tree', said)
         self.assertIn('failed: release\n', said)
         self.assertIn('\ndeep:\n', said)
-        self.assertLessEqual({'lintian', 'mmdebstrap', 'libclang-rt-dev'}, self.installed())
+        self.assertLessEqual({'lintian', 'mmdebstrap', 'libclang-rt-22-dev'}, self.installed())
         self.assertEqual([line.split()[3] for line in self.called('ctest')], ['release', 'full'])
 
     def stand_in(self, name: str, text: str) -> None:
@@ -152,6 +158,36 @@ echo 'config-files {native} fuse3'
         self.assertLessEqual({'qemu-user', 'prometheus-cpp-dev:arm64'}, self.installed())
         self.assertNotIn('prometheus-cpp-dev', self.installed())
         self.assertEqual([line.split()[3] for line in self.called('ctest')], ['arm64'])
+
+    def with_old_compiler(self) -> None:
+        self.stand_in('c++', '#!/bin/sh\necho 12.2.0\n')
+        self.stand_in('micromamba', MICROMAMBA)
+
+    def test_a_current_toolchain_is_used_as_it_is(self) -> None:
+        self.stand_in('c++', '#!/bin/sh\necho 100.1.0\n')
+        self.assertEqual(self.script('toolchain.sh'), '')
+        self.assertFalse((self.tree / 'build/toolchain').exists())
+
+    def test_an_old_compiler_is_replaced_once_and_after_a_failed_download(self) -> None:
+        self.with_old_compiler()
+        self.assertIn('could not install', self.script('deps.sh', status=1, failing='micromamba'))
+        self.assertEqual(self.called('install'), [])
+        self.script('toolchain.sh')
+        self.assertEqual(len(self.called('micromamba create')), 2)
+        specs, = self.tree.rglob('specs')
+        self.assertEqual(specs.read_text().split(), ['%{T*}'])
+        compiler = self.tree / f'build/toolchain/gcc/bin/{os.uname().machine}-conda-linux-gnu-c++'
+        compiler.parent.mkdir(parents=True)
+        compiler.write_text('#!/bin/sh\necho 16.2.0\n')
+        compiler.chmod(0o755)
+        self.script('toolchain.sh')
+        self.assertEqual(self.called('micromamba create'), [])
+
+    def test_the_toolchain_is_not_installed_over_other_files(self) -> None:
+        self.with_old_compiler()
+        self.assertIn('not empty',
+                      self.script('toolchain.sh', '--into', self.programs.parent, status=1))
+        self.assertTrue((self.programs / 'fusefs').exists())
 
     def test_an_unknown_part_or_group_installs_nothing(self):
         for script in ('test.sh', 'deps.sh'):

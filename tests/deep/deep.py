@@ -67,7 +67,7 @@ def build(presets: Iterable[str], arguments: argparse.Namespace) -> None:
                 sys.exit(f'deep: build/{preset} does not exist; leave out --no-build')
             continue
         print(f'== build {preset}', flush=True)
-        configure = ['cmake', '--preset', preset, '-Wno-dev']
+        configure = ['cmake', '--preset', preset]
         compile_all = ['cmake', '--build', '--preset', preset, '-j', str(arguments.processors)]
         if (subprocess.call(configure, cwd=ROOT, stdout=subprocess.DEVNULL) or
                 subprocess.call(compile_all, cwd=ROOT)):

@@ -19,7 +19,7 @@ function(metaring_fuzz name bytes)
   set(target fuzz_${name})
   set(corpus ${CMAKE_CURRENT_SOURCE_DIR}/corpus/${name})
   add_executable(${target} ${name}.cc ${ARG_SOURCES})
-  target_link_libraries(${target} PRIVATE metaring_fuzz_main ${ARG_DEPS})
+  target_link_libraries(${target} PRIVATE metaring_fuzz_main ${ARG_DEPS} metaring_runtime)
   if(METARING_FUZZ)
     # libFuzzer adds its discoveries to the first directory, and only reads the second.
     set(found ${CMAKE_BINARY_DIR}/corpus/${name})

@@ -44,7 +44,7 @@ def proven_headers(files, compiled):
 
 def compiler_and_flags(commands):
     """The compiler, and every include path and definition that any target has, once."""
-    flags = ['-std=c++20', '-O0', '-Wall', '-Wextra', '-Wshadow', '-Werror']
+    flags = ['-std=c++23', '-O0', '-Wall', '-Wextra', '-Wshadow', '-Werror']
     compiler = 'c++'
     for command in commands:
         words = shlex.split(command['command'])

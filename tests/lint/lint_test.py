@@ -290,7 +290,7 @@ class TidyFingerprints(unittest.TestCase):
         with tempfile.TemporaryDirectory() as directory:
             pathlib.Path(directory, 'a.h').write_text(header)
             pathlib.Path(directory, 'a.cc').write_text('#include "a.h"\n')
-            return tidy.fingerprint(['clang++', *flags, 'a.cc', '-M'], directory)
+            return tidy.fingerprint(['clang++-22', *flags, 'a.cc', '-M'], directory)
 
     def test_do_not_depend_on_the_directory(self):
         self.assertEqual(self.fingerprint('int a;\n'), self.fingerprint('int a;\n'))

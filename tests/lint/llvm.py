@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Major versions of clang-format lay out the same code differently, and each clang-tidy adds checks
-# to the groups that .clang-tidy enables. The tree can satisfy only one version, that of Debian 12.
-"""The LLVM version that the rules `format` and `tidy` need."""
+# Major versions of clang-format lay out the same code differently. The tree can satisfy only one
+# version, that of Debian 12.
+"""The LLVM version that the rule `format` needs."""
 
 import re
 import shutil

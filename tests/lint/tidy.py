@@ -28,6 +28,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 CACHE = pathlib.Path(os.environ.get('XDG_CACHE_HOME', pathlib.Path.home() / '.cache'),
                      'metaring-tidy')
 REMEMBERED_MAX = 20_000
+CLANG_TIDY = 'clang-tidy-22'
 
 
 def members(path):
@@ -56,7 +57,7 @@ def sources(build, parts):
 
 @functools.cache
 def tool_fingerprint():
-    version = subprocess.run(['clang-tidy', '--version'], check=True, capture_output=True).stdout
+    version = subprocess.run([CLANG_TIDY, '--version'], check=True, capture_output=True).stdout
     return version + pathlib.Path(ROOT, '.clang-tidy').read_bytes()
 
 
@@ -85,7 +86,7 @@ def prepare():
                  'metaring_wire_history',
                  'metaring_wire_files', 'metaring_wire_lease', 'metaring_wire_watch',
                  'metaring_wire_snapshot']
-    for command in (['cmake', '--preset', 'clang', '-Wno-dev'],
+    for command in (['cmake', '--preset', 'clang'],
                     ['cmake', '--build', '--preset', 'clang', '--target', *generated]):
         done = subprocess.run(command, cwd=ROOT, text=True, capture_output=True, check=False)
         if done.returncode != 0:
@@ -100,7 +101,7 @@ def look_at(path, command, directory):
         (CACHE / mark).touch()
         return '', True
     flags = [word for word in command[1:] if word not in ('-M', str(path))]
-    done = subprocess.run(['clang-tidy', '--quiet', f'--config-file={ROOT}/.clang-tidy', str(path),
+    done = subprocess.run([CLANG_TIDY, '--quiet', f'--config-file={ROOT}/.clang-tidy', str(path),
                            '--', *flags], cwd=directory,
                           text=True, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, check=False)
     if done.returncode == 0:

@@ -18,7 +18,6 @@ from typing import NamedTuple
 
 import changes
 import edges
-import llvm
 import tidy
 from tree import File, read_tree
 
@@ -101,9 +100,6 @@ def main() -> int:
                         help='start no further unit after this much CPU time (default: 14)')
     arguments = parser.parse_args()
     os.nice(10)  # tests on real mounts run at the same time
-    if reason := llvm.reason_to_skip('clang-tidy'):
-        print(f'tidy {reason}')
-        return llvm.SKIPPED
     tidy.CACHE.mkdir(parents=True, exist_ok=True)
     build = tidy.prepare()
     unit_of = {member.relative_to(tidy.ROOT).as_posix(): Unit(*unit)

@@ -40,11 +40,11 @@ Result<ReplicatedKv::LeaseSlots> ReplicatedKv::AwaitLeases(std::span<const SlotI
                                                            const ReadWay& way) const {
   LeaseSlots passed;
   if (!MeetsLeases(way)) return passed;
-  const std::vector<lease::Span> spans{lease::Span::Range(request.begin, request.end)};
+  const lease::Span range = lease::Span::Range(request.begin, request.end);
   lease::Claim* const claim = ClaimForSlots(slots.size(), way.claim);
   for (const SlotId slot : slots) {
     ASSIGN_OR_RETURN(passed.emplace_back(),
-                     parts_.leases.AwaitRead(GroupOf(slot), info_.id, spans, claim));
+                     parts_.leases.AwaitRead(GroupOf(slot), info_.id, {range}, claim));
   }
   return passed;
 }

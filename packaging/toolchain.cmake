@@ -1,0 +1,40 @@
+# SPDX-License-Identifier: Apache-2.0
+# The compilers that are accepted, and the C++ runtime that their output is linked against.
+
+# Debian and conda-forge have no GCC 16 that targets arm64, so cross builds use Debian's compiler.
+set(oldest_GNU 16)
+set(oldest_Clang 22)
+if(NOT CMAKE_CROSSCOMPILING
+   AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS "${oldest_${CMAKE_CXX_COMPILER_ID}}")
+  message(FATAL_ERROR "${CMAKE_CXX_COMPILER} is version ${CMAKE_CXX_COMPILER_VERSION}, and "
+          "Metaring needs GCC ${oldest_GNU} or Clang ${oldest_Clang}. See "
+          "packaging/toolchain.sh --help, then delete ${CMAKE_BINARY_DIR} and try again.")
+endif()
+
+# Clang uses the C++ library of the system's GCC, unless it is told about a newer one.
+if(CMAKE_CXX_COMPILER_ID STREQUAL Clang)
+  execute_process(COMMAND g++ -print-libgcc-file-name OUTPUT_VARIABLE libgcc
+                  COMMAND_ERROR_IS_FATAL ANY)
+  cmake_path(GET libgcc PARENT_PATH gcc_directory)
+  cmake_path(NORMAL_PATH gcc_directory)
+  string(APPEND CMAKE_CXX_FLAGS " --gcc-install-dir=${gcc_directory}")
+endif()
+
+# Debian's cross compilers do not find lld.
+find_program(LLD ld.lld)
+if(LLD AND NOT CMAKE_CROSSCOMPILING)
+  set(CMAKE_LINKER_TYPE LLD)
+endif()
+
+# The packages must run on Debian's libstdc++.so.6, which is older than the compiler's. So do
+# Debian's C++ libraries, and programs that were built against an earlier libmetaring. Everything is
+# therefore linked against that file. What it lacks comes from libstdcxx_compat.cc, or else from the
+# compiler's libstdc++.a. tests/cluster/test_runtime.py checks that nothing is defined twice.
+add_library(metaring_libstdcxx_compat OBJECT kvnode/base/libstdcxx_compat.cc)
+add_library(metaring_runtime INTERFACE)
+target_sources(metaring_runtime INTERFACE $<TARGET_OBJECTS:metaring_libstdcxx_compat>)
+find_file(SYSTEM_LIBSTDCXX libstdc++.so.6 PATHS /usr/lib/${CMAKE_LIBRARY_ARCHITECTURE}
+          NO_DEFAULT_PATH)
+if(SYSTEM_LIBSTDCXX AND NOT CMAKE_CROSSCOMPILING)
+  string(APPEND CMAKE_CXX_STANDARD_LIBRARIES " ${SYSTEM_LIBSTDCXX} -static-libstdc++")
+endif()
