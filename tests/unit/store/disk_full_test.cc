@@ -48,10 +48,15 @@ class DiskFull : public testing::Test {
     const int fd = ::open(other_.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     ASSERT_GE(fd, 0);
     const Bytes page(4096, 'x');
-    while (::write(fd, page.data(), page.size()) > 0) {
+    // A failing fallocate of the flusher holds pages of a tmpfs for a moment, and then frees them.
+    bool is_full = false;
+    for (int attempt = 0; attempt < 1000 && !is_full; ++attempt) {
+      while (::write(fd, page.data(), page.size()) > 0) {
+      }
+      is_full = FreeBytes() == 0;
     }
     ::close(fd);
-    ASSERT_EQ(FreeBytes(), 0u);
+    ASSERT_TRUE(is_full);
   }
   void Put(uint64_t number) {
     const Bytes key = "key" + std::to_string(number);
