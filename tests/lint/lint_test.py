@@ -10,6 +10,7 @@ import unittest
 
 import cpp
 import edges
+import exemptions
 import mdoc
 import sizes
 import text
@@ -283,6 +284,21 @@ class Wire(unittest.TestCase):
 
     def test_what_does_not_compile(self):
         self.assertEqual(len(self.hits(('struct A {', 'struct A [['))), 1)
+
+
+class TidyExemptions(unittest.TestCase):
+    def kept(self, path, check):
+        finding = (f'{path}:3:1: error: bad [{check},-warnings-as-errors]\n'
+                   '    3 | code\n/old.h:1:1: note: here\n')
+        other = '/old.cc:9:1: error: unknown type [clang-diagnostic-error]\n'
+        left = exemptions.remaining(other + finding + other, '/new.cc'.__eq__)
+        self.assertIn(left, (other + finding + other, other + other))
+        return finding in left
+
+    def test_cover_only_newer_checks_in_older_files(self):
+        self.assertFalse(self.kept('/old.cc', 'bugprone-empty-catch'))
+        self.assertTrue(self.kept('/build/../new.cc', 'bugprone-empty-catch'))
+        self.assertTrue(self.kept('/old.cc', 'bugprone-use-after-move'))
 
 
 class TidyFingerprints(unittest.TestCase):

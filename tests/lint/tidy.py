@@ -24,6 +24,8 @@ import shlex
 import subprocess
 import sys
 
+import exemptions
+
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 CACHE = pathlib.Path(os.environ.get('XDG_CACHE_HOME', pathlib.Path.home() / '.cache'),
                      'metaring-tidy')
@@ -58,7 +60,8 @@ def sources(build, parts):
 @functools.cache
 def tool_fingerprint():
     version = subprocess.run([CLANG_TIDY, '--version'], check=True, capture_output=True).stdout
-    return version + pathlib.Path(ROOT, '.clang-tidy').read_bytes()
+    return version + b''.join((ROOT / name).read_bytes()
+                              for name in ('.clang-tidy', 'tests/lint/exemptions.py'))
 
 
 @functools.cache
@@ -104,11 +107,13 @@ def look_at(path, command, directory):
     done = subprocess.run([CLANG_TIDY, '--quiet', f'--config-file={ROOT}/.clang-tidy', str(path),
                            '--', *flags], cwd=directory,
                           text=True, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, check=False)
-    if done.returncode == 0:
+    findings = exemptions.remaining(done.stdout, exemptions.new_files(ROOT).__contains__)
+    # Exit status 1 also stands for findings that are all exempt.
+    if done.returncode == 0 or (done.returncode == 1 and done.stdout and not findings):
         if mark:
             (CACHE / mark).touch()
         return '', False
-    return done.stdout or f'{path}: clang-tidy failed', False
+    return findings or f'{path}: clang-tidy failed', False
 
 
 def forget_old():

@@ -1,0 +1,59 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Files that are older than a check of clang-tidy are exempt from it."""
+
+import functools
+import os
+import pathlib
+import re
+from collections.abc import Callable
+
+import changes
+from tree import read_tree
+
+# The last commit that clang-tidy 14 checked, and the checks that version 22 added or extended.
+BASELINE = 'c405090d'
+NEWER_CHECKS = frozenset("""
+    bugprone-assignment-in-if-condition bugprone-bitwise-pointer-cast
+    bugprone-capturing-this-in-member-variable bugprone-casting-through-void
+    bugprone-chained-comparison bugprone-command-processor
+    bugprone-compare-pointer-to-member-virtual-function bugprone-copy-constructor-mutates-argument
+    bugprone-crtp-constructor-accessibility bugprone-default-operator-new-on-overaligned-type
+    bugprone-derived-method-shadowing-base-method bugprone-empty-catch
+    bugprone-exception-copy-constructor-throws bugprone-float-loop-counter
+    bugprone-inc-dec-in-conditions bugprone-incorrect-enable-if
+    bugprone-incorrect-enable-shared-from-this bugprone-invalid-enum-default-initialization
+    bugprone-misleading-setter-of-reference bugprone-multi-level-implicit-pointer-conversion
+    bugprone-multiple-new-in-one-expression bugprone-non-zero-enum-to-bool-conversion
+    bugprone-nondeterministic-pointer-iteration-order bugprone-optional-value-conversion
+    bugprone-pointer-arithmetic-on-polymorphic-object bugprone-random-generator-seed
+    bugprone-raw-memory-call-on-non-trivial-type bugprone-return-const-ref-from-parameter
+    bugprone-shared-ptr-array-mismatch bugprone-standalone-empty
+    bugprone-std-namespace-modification bugprone-suspicious-realloc-usage
+    bugprone-suspicious-stringview-data-usage bugprone-switch-missing-default-case
+    bugprone-tagged-union-member-count bugprone-unchecked-string-to-number-conversion
+    bugprone-unintended-char-ostream-output bugprone-unique-ptr-array-mismatch
+    bugprone-unsafe-functions bugprone-unused-local-non-trivial-variable performance-avoid-endl
+    performance-noexcept-destructor performance-noexcept-swap
+    performance-inefficient-vector-operation performance-unnecessary-copy-initialization
+    performance-unnecessary-value-param
+    """.split())
+
+_FINDING_START = re.compile(r'^(?=(?:.+:\d+:\d+: )?(?:fatal )?error: )', re.M)
+_FINDING = re.compile(r'(?P<path>.+?):\d+:\d+: error: .* \[(?P<check>[\w.-]+),-warnings-as-errors]')
+
+
+@functools.cache
+def new_files(root: pathlib.Path) -> frozenset[str]:
+    """The full paths of the files added since BASELINE; none if the history is unavailable."""
+    added = changes.added(root, read_tree(root), BASELINE) or []
+    return frozenset(str(root / file.path) for file in added)
+
+
+def remaining(output: str, is_new: Callable[[str], bool]) -> str:
+    """The output of clang-tidy without the findings of newer checks in older files."""
+    def is_exempt(finding: str) -> bool:
+        found = _FINDING.match(finding)
+        return bool(found and found['check'] in NEWER_CHECKS
+                    and not is_new(os.path.normpath(found['path'])))
+
+    return ''.join(finding for finding in _FINDING_START.split(output) if not is_exempt(finding))
