@@ -20,6 +20,12 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL Clang)
   string(APPEND CMAKE_CXX_FLAGS " --gcc-install-dir=${gcc_directory}")
 endif()
 
+# conda-forge configures libstdc++ for a C library older than glibc 2.30. Its timed waits then use
+# the wall clock, so setting the clock back would stall a node for as long as the step.
+foreach(wait COND_CLOCKWAIT MUTEX_CLOCKLOCK RWLOCK_CLOCKLOCK)
+  add_compile_definitions(_GLIBCXX_USE_PTHREAD_${wait}=1)
+endforeach()
+
 # Debian's cross compilers do not find lld.
 find_program(LLD ld.lld)
 if(LLD AND NOT CMAKE_CROSSCOMPILING)

@@ -66,7 +66,6 @@ class InstalledLibrary(MountTest):
             f'-DCMAKE_BUILD_RPATH={runtime.parent}')
         run('cmake', '--build', build)
         self.check(build / 'address_book_metaring')
-        self.check(build / 'address_book_static')
 
     def test_the_static_library_needs_no_shared_one(self):
         build = self.directory / 'build'

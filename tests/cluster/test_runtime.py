@@ -10,7 +10,8 @@ import pathlib
 import signal
 import subprocess
 
-from harness import FUSEFS, KVCTL, KVNODE, ROOT, ClusterTest, main, run
+from harness import FUSEFS, ROOT, ClusterTest, main, run
+from node_harness import KVCTL, KVNODE
 from releases import DEBIAN_CXX
 
 BUILD = pathlib.Path(os.environ.get('METARING_BUILD', ROOT / 'build/release'))
@@ -46,6 +47,10 @@ class DebianRuntime(ClusterTest):
             loaded = run('ldd', '-r', file, env=ON_DEBIAN)
             self.assertIn(f'{RUNTIME.parent}/libstdc++.so.6', loaded)
             self.assertNotRegex(loaded, 'not found|undefined symbol', file)
+
+    def test_timed_waits_use_the_monotonic_clock(self):
+        for file in SHIPPED:
+            self.assertIn('pthread_cond_clockwait', run('nm', '--dynamic', '-uj', file), file)
 
     def test_no_library_is_looked_for_on_the_build_machine(self):
         for file in SHIPPED:
