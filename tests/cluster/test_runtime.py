@@ -7,17 +7,17 @@
 
 import os
 import pathlib
+import re
 import signal
 import subprocess
 
 from harness import FUSEFS, ROOT, ClusterTest, main, run
 from node_harness import KVCTL, KVNODE
-from releases import DEBIAN_CXX
 
 BUILD = pathlib.Path(os.environ.get('METARING_BUILD', ROOT / 'build/release'))
 SHIPPED = (FUSEFS, KVCTL, KVNODE, BUILD / 'fusefs/path/libmetaring.so')
-RUNTIME = pathlib.Path(run(DEBIAN_CXX, '-print-file-name=libstdc++.so').strip()).resolve()
-ON_DEBIAN = {**os.environ, 'LD_LIBRARY_PATH': str(RUNTIME.parent)}
+PACKAGE = 'libstdc++6:' + run('dpkg', '--print-architecture').strip()
+RUNTIME, = re.findall(r'^.*/libstdc\+\+\.so\.6\.0\.\d+$', run('dpkg-query', '-L', PACKAGE), re.M)
 PROGRAM = """
 #include <iostream>
 #include <stdexcept>
@@ -42,10 +42,15 @@ def defined(file, kinds, *options):
 
 
 class DebianRuntime(ClusterTest):
+    def setUp(self):
+        super().setUp()
+        (self.directory / 'libstdc++.so.6').symlink_to(RUNTIME)
+        self.on_debian = {**os.environ, 'LD_LIBRARY_PATH': str(self.directory)}
+
     def test_every_symbol_is_found(self):
         for file in SHIPPED:
-            loaded = run('ldd', '-r', file, env=ON_DEBIAN)
-            self.assertIn(f'{RUNTIME.parent}/libstdc++.so.6', loaded)
+            loaded = run('ldd', '-r', file, env=self.on_debian)
+            self.assertIn(f'{self.directory}/libstdc++.so.6', loaded)
             self.assertNotRegex(loaded, 'not found|undefined symbol', file)
 
     def test_timed_waits_use_the_monotonic_clock(self):
@@ -74,7 +79,7 @@ class DebianRuntime(ClusterTest):
         source.write_text(PROGRAM)
         run('c++', '-std=c++23', source, ROOT / 'kvnode/base/libstdcxx_compat.cc', '-o', program,
             '-nostdlib++', RUNTIME)
-        ended = subprocess.run([program], input='abcde', env=ON_DEBIAN, cwd=self.directory,
+        ended = subprocess.run([program], input='abcde', env=self.on_debian, cwd=self.directory,
                                capture_output=True, text=True, timeout=60, check=False)
         self.assertEqual((ended.returncode, ended.stdout), (-signal.SIGABRT, 'early\n'))
         self.assertIn('what():  bcdbcde', ended.stderr)
