@@ -110,8 +110,10 @@ def _keep_programs(source, kept):
 
 def _keep_packages(source, kept):
     _make(source, 'metaring', 'metaring_static')
+    # dpkg-shlibdeps must find Debian's libstdc++, even if the loader prefers another compiler's.
+    libraries = '/usr/lib/' + run(DEBIAN_CXX, '-print-multiarch').strip()
     subprocess.run(['packaging/build-deb.sh', '--build', 'build/release', '--output', kept],
-                   cwd=source, check=True)
+                   cwd=source, env={**os.environ, 'LD_LIBRARY_PATH': libraries}, check=True)
 
 
 def _build(release, result, keep):
