@@ -35,7 +35,8 @@ NEWER_CHECKS = frozenset("""
     bugprone-unsafe-functions bugprone-unused-local-non-trivial-variable performance-avoid-endl
     performance-noexcept-destructor performance-noexcept-swap
     performance-inefficient-vector-operation performance-unnecessary-copy-initialization
-    performance-unnecessary-value-param
+    performance-unnecessary-value-param performance-no-automatic-move
+    bugprone-too-small-loop-variable
     """.split())
 
 _FINDING_START = re.compile(r'^(?=(?:.+:\d+:\d+: )?(?:fatal )?error: )', re.M)
