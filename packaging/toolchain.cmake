@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # The compilers that are accepted, and the C++ runtime that their output is linked against.
 
-# Debian and conda-forge have no GCC 16 that targets arm64, so cross builds use Debian's compiler.
+# Debian 12 and 13 have no GCC 16 cross compiler, so cross builds may use an older one.
 set(oldest_GNU 16)
 set(oldest_Clang 22)
 if(NOT CMAKE_CROSSCOMPILING
