@@ -19,6 +19,7 @@ FLAKE8_BASELINE = '30762f6'
 
 _INCLUDE = re.compile(r'\s*#\s*include\s*[<"]([^>"]+)')
 _GUARD = re.compile(r'#(ifndef|define|endif\s*//)\s*METARING_\w+_H_$')
+_HUNK = re.compile(rb'^@@ \S+ \+(\d+)(?:,(\d+))? @@', re.M)
 
 
 def _git(root: pathlib.Path, *arguments: str) -> bytes | None:
@@ -68,3 +69,10 @@ def added(root: pathlib.Path, files: list[File], baseline: str = BASELINE) -> li
         return None
     old = set((listed + renamed).decode().split('\0'))
     return [file for file in files if file.path not in old]
+
+
+def changed_lines(root: pathlib.Path, path: str, baseline: str = BASELINE) -> set[int]:
+    """The numbers of a file's lines that differ from the baseline; none if it is unavailable."""
+    diff = _git(root, 'diff', '--no-color', '--no-ext-diff', '--unified=0', baseline, '--', path)
+    return {int(first) + offset
+            for first, count in _HUNK.findall(diff or b'') for offset in range(int(count or 1))}

@@ -55,6 +55,13 @@ class Changes(unittest.TestCase):
         self.write('old/a.cc', 'int x;\n')
         self.assertEqual(self.changed(), ['old/a.cc', 'old/a.h'])
 
+    def test_changed_lines_are_those_that_were_added_or_edited(self):
+        self.write('old/a.h', header('old', ['old/c.h', 'old/d.h'], 'long Answer();\nint x;'))
+        self.write('old/tool.py', 'print("edited")\n')
+        self.assertEqual(changes.changed_lines(self.root, 'old/a.h', 'HEAD'), {4, 5, 6})
+        self.assertEqual(changes.changed_lines(self.root, 'old/tool.py', 'HEAD'), {1})
+        self.assertEqual(changes.changed_lines(self.root, 'old/a.h', '0123456'), set())
+
     def test_a_renamed_file_is_not_added(self):
         self.git('mv', 'old', 'new')
         self.write('new/fresh.py', 'pass\n')

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Files that are older than a check of clang-tidy are exempt from it."""
+"""Code that is older than a check of clang-tidy is exempt from it."""
 
 import functools
 import os
@@ -10,7 +10,7 @@ from collections.abc import Callable
 import changes
 from tree import read_tree
 
-# The last commit that clang-tidy 14 checked, and the checks that version 22 added or extended.
+# The last commit that clang-tidy 14 checked, and the checks that version 22 added.
 BASELINE = 'c405090d'
 NEWER_CHECKS = frozenset("""
     bugprone-assignment-in-if-condition bugprone-bitwise-pointer-cast
@@ -34,13 +34,17 @@ NEWER_CHECKS = frozenset("""
     bugprone-unintended-char-ostream-output bugprone-unique-ptr-array-mismatch
     bugprone-unsafe-functions bugprone-unused-local-non-trivial-variable performance-avoid-endl
     performance-noexcept-destructor performance-noexcept-swap
+    """.split())
+# Version 14 had these, and version 22 finds more with them. Only unchanged lines are exempt.
+EXTENDED_CHECKS = frozenset("""
     performance-inefficient-vector-operation performance-unnecessary-copy-initialization
     performance-unnecessary-value-param performance-no-automatic-move
     bugprone-too-small-loop-variable
     """.split())
 
 _FINDING_START = re.compile(r'^(?=(?:.+:\d+:\d+: )?(?:fatal )?error: )', re.M)
-_FINDING = re.compile(r'(?P<path>.+?):\d+:\d+: error: .* \[(?P<check>[\w.-]+),-warnings-as-errors]')
+_FINDING = re.compile(
+    r'(?P<path>.+?):(?P<line>\d+):\d+: error: .* \[(?P<check>[\w.-]+),-warnings-as-errors]')
 
 
 @functools.cache
@@ -50,11 +54,19 @@ def new_files(root: pathlib.Path) -> frozenset[str]:
     return frozenset(str(root / file.path) for file in added)
 
 
-def remaining(output: str, is_new: Callable[[str], bool]) -> str:
-    """The output of clang-tidy without the findings of newer checks in older files."""
+def is_new_line(root: pathlib.Path, path: str, line: int) -> bool:
+    return line in changes.changed_lines(root, path, BASELINE)
+
+
+def remaining(output: str, is_new: Callable[[str], bool],
+              is_new_line: Callable[[str, int], bool]) -> str:
+    """The output of clang-tidy without the findings of newer checks in older code."""
     def is_exempt(finding: str) -> bool:
         found = _FINDING.match(finding)
-        return bool(found and found['check'] in NEWER_CHECKS
-                    and not is_new(os.path.normpath(found['path'])))
+        if not found or is_new(path := os.path.normpath(found['path'])):
+            return False
+        if found['check'] in EXTENDED_CHECKS:
+            return not is_new_line(path, int(found['line']))
+        return found['check'] in NEWER_CHECKS
 
     return ''.join(finding for finding in _FINDING_START.split(output) if not is_exempt(finding))

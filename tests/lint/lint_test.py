@@ -291,7 +291,8 @@ class TidyExemptions(unittest.TestCase):
         finding = (f'{path}:3:1: error: bad [{check},-warnings-as-errors]\n'
                    '    3 | code\n/old.h:1:1: note: here\n')
         other = '/old.cc:9:1: error: unknown type [clang-diagnostic-error]\n'
-        left = exemptions.remaining(other + finding + other, '/new.cc'.__eq__)
+        left = exemptions.remaining(other + finding + other, '/new.cc'.__eq__,
+                                    lambda path, line: (path, line) == ('/edited.cc', 3))
         self.assertIn(left, (other + finding + other, other + other))
         return finding in left
 
@@ -299,6 +300,11 @@ class TidyExemptions(unittest.TestCase):
         self.assertFalse(self.kept('/old.cc', 'bugprone-empty-catch'))
         self.assertTrue(self.kept('/build/../new.cc', 'bugprone-empty-catch'))
         self.assertTrue(self.kept('/old.cc', 'bugprone-use-after-move'))
+
+    def test_an_extended_check_covers_the_new_lines_of_older_files(self):
+        self.assertFalse(self.kept('/old.cc', 'performance-unnecessary-value-param'))
+        self.assertTrue(self.kept('/edited.cc', 'performance-unnecessary-value-param'))
+        self.assertFalse(self.kept('/edited.cc', 'bugprone-empty-catch'))
 
 
 class TidyFingerprints(unittest.TestCase):

@@ -107,7 +107,8 @@ def look_at(path, command, directory):
     done = subprocess.run([CLANG_TIDY, '--quiet', f'--config-file={ROOT}/.clang-tidy', str(path),
                            '--', *flags], cwd=directory,
                           text=True, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, check=False)
-    findings = exemptions.remaining(done.stdout, exemptions.new_files(ROOT).__contains__)
+    findings = exemptions.remaining(done.stdout, exemptions.new_files(ROOT).__contains__,
+                                    functools.partial(exemptions.is_new_line, ROOT))
     # Exit status 1 also stands for findings that are all exempt.
     if done.returncode == 0 or (done.returncode == 1 and done.stdout and not findings):
         if mark:
