@@ -86,6 +86,25 @@ class Loss(EventualTest):
         self.node(3).kill()
         self.assertIn('not checked, because they did not answer: 3', self.kvctl('cluster', 'wait'))
 
+    def test_cluster_wait_does_not_vouch_for_a_wiped_node_that_is_down(self):
+        self.start()
+        self.fill('paths')
+        self.assertEqual(self.kvctl_json('cluster', 'wait'), {'moving': 0, 'unchecked': []})
+        self.node(3).kill()
+        shutil.rmtree(self.node(3).directory / 'data')
+        self.assertNotIn('All replicas are in place', self.kvctl('cluster', 'wait'))
+        self.assertEqual(self.kvctl_json('cluster', 'wait'), {'moving': 0, 'unchecked': [3]})
+        waiting = subprocess.Popen(
+            [KVCTL, 'cluster', 'wait', '--all-nodes', *self.connection_options()],
+            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        self.addCleanup(waiting.kill)
+        self.assertIn(' left', waiting.stdout.readline())
+        self.node(3).start()
+        self.assertIn('All replicas are in place', waiting.communicate(timeout=COMMAND_SECONDS)[0])
+        with self.node(3).connect() as client:
+            status = client.call('node_status', {})
+        self.assertEqual((status[DAMAGED], status[EVENTUAL][REFILLING]), (0, 0))
+
     def test_cluster_wait_tells_who_answers_at_the_address_of_a_wiped_node(self):
         self.start()
         self.kvctl('cluster', 'wait')

@@ -14,7 +14,6 @@
 #include "kvnode/client/remote/remote_admin.h"
 #include "kvnode/ctl/cluster/ask_nodes.h"
 #include "kvnode/ctl/cluster/progress_bar.h"
-#include "kvnode/ctl/cluster/rebuild_check.h"
 #include "kvnode/ctl/note.h"
 
 namespace metaring::ctl {
@@ -38,10 +37,14 @@ std::string Listed(const std::set<NodeId>& nodes) {
 class MovementWait {
  public:
   MovementWait(const client::RemoteOptions& options, client::ClusterMap map,
-               std::vector<NodeId> leaving)
-      : options_(options), map_(std::move(map)), leaving_(std::move(leaving)) {}
+               std::vector<NodeId> leaving, Unreachable unreachable)
+      : options_(options),
+        map_(std::move(map)),
+        leaving_(std::move(leaving)),
+        rebuilds_(unreachable) {}
 
-  Status Run() {
+  // Returns the nodes that were not checked.
+  Result<std::set<NodeId>> Run() {
     for (;;) {
       if (leaving_.empty()) ObserveRebuildsIfDue();
       const auto began = WaitClock::now();
@@ -62,7 +65,7 @@ class MovementWait {
         PrintNote("the replicas on these nodes were not checked, because they did not answer: " +
                   Listed(rebuilds_.unchecked()));
       }
-      return {};
+      return rebuilds_.unchecked();
     }
   }
 
@@ -153,7 +156,7 @@ class MovementWait {
     PrintNote(fmt::format(
         "no group has finished moving for a minute{}; `kvctl doctor` shows nodes that are down or "
         "full, and what to do about slots that have lost their majority or their data",
-        nodes.empty() ? "" : ", and these nodes are not rebuilt yet: " + Listed(nodes)));
+        nodes.empty() ? "" : ", and these nodes are down or not rebuilt yet: " + Listed(nodes)));
   }
 
   const client::RemoteOptions& options_;
@@ -174,7 +177,14 @@ class MovementWait {
 
 Status AwaitMovement(const client::RemoteOptions& options, client::ClusterMap map,
                      std::vector<NodeId> leaving) {
-  return MovementWait(options, std::move(map), std::move(leaving)).Run();
+  RETURN_IF_ERROR(
+      MovementWait(options, std::move(map), std::move(leaving), Unreachable::kSkip).Run());
+  return {};
+}
+
+Result<std::set<NodeId>> AwaitReplicas(const client::RemoteOptions& options, client::ClusterMap map,
+                                       Unreachable unreachable) {
+  return MovementWait(options, std::move(map), {}, unreachable).Run();
 }
 
 }  // namespace metaring::ctl

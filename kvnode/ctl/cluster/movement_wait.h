@@ -5,10 +5,12 @@
 #ifndef METARING_KVNODE_CTL_CLUSTER_MOVEMENT_WAIT_H_
 #define METARING_KVNODE_CTL_CLUSTER_MOVEMENT_WAIT_H_
 
+#include <set>
 #include <vector>
 
 #include "kvnode/client/cluster_info.h"
 #include "kvnode/client/remote/remote_cluster.h"
+#include "kvnode/ctl/cluster/rebuild_check.h"
 
 namespace metaring::ctl {
 
@@ -20,6 +22,9 @@ namespace metaring::ctl {
 // led the map for two minutes.
 Status AwaitMovement(const client::RemoteOptions& options, client::ClusterMap map,
                      std::vector<NodeId> leaving = {});
+// The same without leaving nodes. Returns the unreachable nodes that it skipped.
+Result<std::set<NodeId>> AwaitReplicas(const client::RemoteOptions& options, client::ClusterMap map,
+                                       Unreachable unreachable);
 
 }  // namespace metaring::ctl
 

@@ -11,6 +11,7 @@
 #include <memory>
 #include <nlohmann/json.hpp>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 
@@ -310,7 +311,8 @@ Command DeclareSetNode(CLI::App& group) {
   return command.Runs(UpdateOf);
 }
 
-Result<int> WaitForMovement(client::RemoteCluster& cluster, const StoreOptions& options) {
+Result<int> WaitForMovement(client::RemoteCluster& cluster, const StoreOptions& options,
+                            Unreachable unreachable) {
   RETURN_IF_ERROR(RefuseWaiting(cluster));
   client::RemoteAdmin admin(cluster);
   ASSIGN_OR_RETURN(client::ClusterMap map, admin.GetClusterMap(cluster.DefaultDeadline()));
@@ -318,18 +320,30 @@ Result<int> WaitForMovement(client::RemoteCluster& cluster, const StoreOptions& 
       RequireClusterVersion(map, placement::kClusterVersion2, "following data movement"));
   // Fails at once for a caller who is not an admin.
   RETURN_IF_ERROR(admin.GetNodeStatus(cluster.DefaultDeadline()));
-  RETURN_IF_ERROR(AwaitMovement(cluster.options(), std::move(map)));
-  Print(options.json() ? "{\"moving\":0}\n" : "All replicas are in place.\n");
+  ASSIGN_OR_RETURN(const std::set<NodeId> unchecked,
+                   AwaitReplicas(cluster.options(), std::move(map), unreachable));
+  if (options.json()) {
+    nlohmann::json ids = nlohmann::json::array();
+    for (const NodeId node : unchecked) ids.push_back(node.value());
+    RETURN_IF_ERROR(PrintJson({{"moving", 0}, {"unchecked", ids}}));
+  } else if (unchecked.empty()) {
+    Print("All replicas are in place.\n");
+  } else {
+    Print("No replicas are moving, but some nodes are unreachable; --all-nodes waits for them.\n");
+  }
   return kExitOk;
 }
 
 Command DeclareWaitForMovement(CLI::App& group) {
   CLI::App* app = AddCommand(group, "wait", "Show progress until all replicas are in place");
   auto options = std::make_shared<StoreOptions>();
+  auto all_nodes = std::make_shared<bool>(false);
+  AddFlag(*app, "--all-nodes", *all_nodes, "Also wait for unreachable nodes that are not out");
   DeclareClusterOptions(*app, *options);
-  return {app, [options] {
+  return {app, [options, all_nodes] {
             return RunOnCluster(*options, [&](client::RemoteCluster& cluster) {
-              return WaitForMovement(cluster, *options);
+              return WaitForMovement(cluster, *options,
+                                     *all_nodes ? Unreachable::kAwait : Unreachable::kSkip);
             });
           }};
 }

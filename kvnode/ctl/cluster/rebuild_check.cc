@@ -144,7 +144,8 @@ Result<uint64_t> RebuildCheck::Ask(const client::RemoteOptions& options,
                   fmt::format("a node of another cluster answers in place of node {}; {}",
                               id.value(), kIfItStartedAlone));
     }
-    const uint64_t left = answers[i].left.value_or(before.contains(id) ? 1 : 0);
+    const bool is_awaited = unreachable_ == Unreachable::kAwait || before.contains(id);
+    const uint64_t left = answers[i].left.value_or(is_awaited ? 1 : 0);
     if (left > 0) rebuilding_.insert(id);
     if (left == 0 && !answers[i].left) unchecked_.insert(id);
     total += left;

@@ -15,8 +15,13 @@
 
 namespace metaring::ctl {
 
+// What to do about a node that does not answer, is not out, and was not seen to rebuild.
+enum class Unreachable : uint8_t { kSkip, kAwait };
+
 class RebuildCheck {
  public:
+  explicit RebuildCheck(Unreachable unreachable) : unreachable_(unreachable) {}
+
   // Records which nodes are empty or rebuilding now, so that they count even if they stop later.
   void Observe(const client::RemoteOptions& options, const client::ClusterMap& map);
   // The replicas that are left on the nodes that are not out. A node counts as one while it is
@@ -25,13 +30,14 @@ class RebuildCheck {
   Result<uint64_t> Count(const client::RemoteOptions& options, const client::ClusterMap& map);
 
   const std::set<NodeId>& rebuilding() const { return rebuilding_; }
-  // The other nodes that did not answer.
+  // The nodes that were skipped.
   const std::set<NodeId>& unchecked() const { return unchecked_; }
 
  private:
   Result<uint64_t> Ask(const client::RemoteOptions& options, const client::ClusterMap& map,
                        const std::vector<client::ClusterNode>& nodes);
 
+  const Unreachable unreachable_;
   std::set<NodeId> rebuilding_;
   std::set<NodeId> unchecked_;
 };
