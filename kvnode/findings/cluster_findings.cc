@@ -13,6 +13,7 @@
 #include "kvnode/findings/clock_findings.h"
 #include "kvnode/findings/damage_findings.h"
 #include "kvnode/findings/eventual_findings.h"
+#include "kvnode/findings/founder_findings.h"
 #include "kvnode/findings/setting_findings.h"
 
 namespace metaring::findings {
@@ -84,6 +85,10 @@ Finding StoppedReplicas(const NodeFacts& facts) {
 void AddProblems(const NodeFacts& facts, const SeenBy& seen, std::vector<Finding>& to) {
   const std::string name = Escaped(facts.node.name);
   if (facts.health.health != client::Health::kOk) to.push_back(Unwell(facts));
+  if (WarnsOf(facts.health, kClaimedWarning)) {
+    to.push_back({Severity::kProblem, "cluster", fmt::format("{} {}", name, kClaimedWarning),
+                  kClaimedAdvice, kReadLog});
+  }
   if (seen.alive < seen.all()) {
     to.push_back({Severity::kProblem, "network",
                   fmt::format("{} is reachable from here, but {} of {} other nodes cannot reach it",
@@ -129,6 +134,7 @@ constexpr KnownWarning kKnownWarnings[] = {
      "kvctl status"},
     {kBlockedKeysWarning, "clock", "see which nodes are down", "kvctl status"},
     {kOfSetting, "setting", kShareSetting, kRestartNode},
+    {kStartAloneWarning, "setting", "set it to false, and restart that node", kRestartNode},
     {"copy of its data directory", "copy",
      "stop one of the two processes, then follow \"A data directory was copied or rolled back\"",
      "less /usr/share/doc/metaring/operations.md"},
@@ -191,6 +197,7 @@ std::vector<Finding> WarningsOf(const std::vector<NodeFacts>& nodes) {
     std::vector<Finding> own;
     for (const std::string& warning : facts.health.warnings) {
       if (knows_settings && warning.find(kOfSetting) != std::string::npos) continue;
+      if (warning == kClaimedWarning) continue;  // AddProblems reports it
       own.push_back(OfWarning(warning, facts.node));
     }
     if (facts.status) {

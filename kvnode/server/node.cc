@@ -164,6 +164,7 @@ void Node::AddMethods() {
   };
   facts_.add_defects = [this](client::HealthReport& report) {
     if (const Member* const member = membership_.Get()) AddDefects(*member, report);
+    if (auto warning = membership_.FounderWarning()) report.warnings.push_back(*std::move(warning));
   };
   facts_.expiry_warnings = [this] { return expiry_warnings(); };
   facts_.disagreements = [this] {

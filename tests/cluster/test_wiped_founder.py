@@ -1,22 +1,26 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A node with `start_alone` that lost its disk creates a new, empty cluster. Clients whose other
-endpoints are in the old cluster must not use it."""
+"""A node with `start_alone` that lost its disk creates a new, empty cluster. No client may use it
+once an old peer has called the node, or if the client's other endpoints are in the old cluster."""
 
 import concurrent.futures
 import json
 import shutil
 import socket
+import urllib.error
+import urllib.request
 
 from cluster_harness import Cluster, metaring
 from harness import ClusterTest, main, run, wait_until
+from kv_wire import I64, UNAVAILABLE, Connection, Refused
 from library_client import LibraryClient
 from mount_harness import ClusterMount
 from node_harness import KVCTL
 
 REFUSAL = 'the endpoints belong to different clusters'
+CLAIM = 'another cluster lists it as a member'
 
 
-class WipedFounder(ClusterTest):
+class FounderTest(ClusterTest):
     def setUp(self):
         super().setUp()
         self.cluster = Cluster(self)
@@ -27,9 +31,108 @@ class WipedFounder(ClusterTest):
         spare.kill()
         self.wiped.kill()
         shutil.rmtree(self.wiped.directory / 'data')
-        config = self.wiped.config
-        config.write_text(config.read_text().replace('start_alone = false', 'start_alone = true'))
+        self.own_config, self.peer_address = self.wiped.config.read_text(), self.wiped.node_address
+
+    def restart(self, settings='start_alone = true', is_reachable=True):
+        """Without `is_reachable`, the old peers do not know its peer port."""
+        self.wiped.kill()
+        config = self.own_config.replace('start_alone = false', settings)
+        if not is_reachable:
+            config = config.replace(self.peer_address, '127.0.0.1:0')
+        self.wiped.config.write_text(config)
         self.wiped.start()
+
+    def config_of(self, endpoints, more=''):
+        config, pki = self.directory / 'client.toml', self.wiped.pki
+        config.write_text(f'endpoints = {json.dumps(endpoints)}\nca = "{pki}/ca.crt"\n'
+                          f'cert = "{pki}/root.crt"\nkey = "{pki}/root.key"\n{more}\n')
+        return config
+
+
+class CalledByOldPeers(FounderTest):
+    def kvctl(self, *arguments, status=0):
+        return run(KVCTL, '--config', self.config_of([self.wiped.address]), *arguments,
+                   status=status)
+
+    def refusal_of(self, method, request):
+        with self.wiped.connect() as client:
+            try:
+                client.call(method, request)
+            except Refused as refusal:
+                return refusal.code, CLAIM in refusal.message
+        return None
+
+    def call_from_another_cluster(self, expected):
+        as_node = self.wiped.context(self.member.name)
+        with Connection(self.wiped.node_address, as_node) as peer:
+            with self.assertRaisesRegex(Refused, 'not to cluster'):
+                peer.call('identify', {3: 32 * '0', 4: I64(2), **expected})
+
+    def await_refusal(self):
+        wait_until(lambda: self.refusal_of('keyspace_list', {}) == (UNAVAILABLE, True),
+                   'the node refuses to list its keyspaces')
+
+    def test_it_serves_no_client_and_says_why(self):
+        self.restart()
+        self.await_refusal()
+        self.assertEqual(self.refusal_of('keyspace_create', {1: 'ks'}), (UNAVAILABLE, True))
+        hurried = self.config_of([self.wiped.address], 'deadline_ms = 5000')
+        self.assertIn(CLAIM, run(KVCTL, '--config', hurried, 'put', 'ks', 'key', 'value', status=1))
+        self.assertIn(CLAIM, self.kvctl('status', status=1))
+        self.assertIn(CLAIM, self.kvctl('health', '--cluster', status=1))
+        findings = json.loads(self.kvctl('doctor', '-o', 'json', status=1))['findings']
+        self.assertEqual([(each['check'], each['severity']) for each in findings
+                          if CLAIM in each['text']], [('cluster', 'problem')])
+        with self.assertRaises(urllib.error.HTTPError) as raised:
+            urllib.request.urlopen(f'http://{self.wiped.http_address}/readyz')
+        with raised.exception as reply:
+            self.assertIn(CLAIM, reply.read().decode())
+        self.assertEqual(self.wiped.said().count('called by cluster'), 1)
+
+    def test_only_cluster_id_confirms_the_new_cluster(self):
+        self.restart(is_reachable=False)
+        self.kvctl('keyspace', 'create', 'new')
+        self.kvctl('put', 'new', 'key', 'early')
+        self.restart('start_alone = false')
+        self.await_refusal()
+        own = (self.wiped.directory / 'data/NODE').read_text().split('cluster ')[1].split()[0]
+        self.restart(f'cluster_id = "{own}"')
+        self.call_from_another_cluster({5: I64(1)})
+        self.assertIn('early', self.kvctl('get', 'new', 'key'))
+
+    def test_a_cluster_that_init_creates_on_it_serves_no_client(self):
+        self.restart('start_alone = false')
+        self.kvctl('cluster', 'init', '--ring-size', 16)
+        self.await_refusal()
+
+    def test_a_call_that_is_meant_for_another_node_changes_nothing(self):
+        self.restart(is_reachable=False)
+        for expected in ({}, {5: I64(3)}):
+            self.call_from_another_cluster(expected)
+            self.assertIsNone(self.refusal_of('keyspace_list', {}))
+        self.call_from_another_cluster({5: I64(1)})
+        self.assertEqual(self.refusal_of('keyspace_list', {}), (UNAVAILABLE, True))
+
+    def test_after_it_has_rejoined_it_serves_and_warns_of_start_alone(self):
+        self.restart()
+        self.await_refusal()
+        self.wiped.stop()
+        shutil.rmtree(self.wiped.directory / 'data')
+        self.restart('start_alone = false')
+        self.cluster.nodes[2].start()
+        run(KVCTL, '--config', self.config_of([self.member.address]), 'cluster', 'wait',
+            '--all-nodes')
+        self.call_from_another_cluster({5: I64(1)})
+        self.assertIsNone(self.refusal_of('keyspace_list', {}))
+        self.assertNotIn('start_alone', self.kvctl('doctor', status=None))
+        self.restart()
+        self.assertRegex(self.kvctl('doctor', status=None), r'node-1: node\.start_alone is set')
+
+
+class CutOffFromOldPeers(FounderTest):
+    def setUp(self):
+        super().setUp()
+        self.restart(is_reachable=False)
 
     def closed_port(self):
         bound = self.enterContext(socket.socket())
@@ -39,12 +142,6 @@ class WipedFounder(ClusterTest):
     def silent_port(self):
         listener = self.enterContext(socket.create_server(('127.0.0.1', 0)))
         return f'127.0.0.1:{listener.getsockname()[1]}'
-
-    def config_of(self, endpoints):
-        config, pki = self.directory / 'client.toml', self.wiped.pki
-        config.write_text(f'endpoints = {json.dumps(endpoints)}\nca = "{pki}/ca.crt"\n'
-                          f'cert = "{pki}/root.crt"\nkey = "{pki}/root.key"\n')
-        return config
 
     def assert_refused(self, endpoints):
         config = self.config_of(endpoints)
@@ -80,13 +177,12 @@ class WipedFounder(ClusterTest):
 
     def test_it_logs_why_it_cannot_be_readmitted(self):
         self.wiped.kill()
-        data, config = self.wiped.directory / 'data', self.wiped.config
+        data = self.wiped.directory / 'data'
         shutil.rmtree(data)
         data.mkdir()
         (data / 'stray').touch()
-        config.write_text(config.read_text().replace('start_alone = true', 'start_alone = false'))
         self.cluster.nodes[2].start()
-        self.wiped.start()
+        self.restart('start_alone = false')
         wait_until(lambda: 'it contains stray' in self.wiped.said(), 'the node logs the reason')
         (data / 'stray').unlink()
         self.cluster.await_whole()

@@ -297,6 +297,9 @@ DataHealth DataCheck::Run(TimePoint deadline) {
 DataHealth DataCheck::Probe(TimePoint end) {
   const Result<Member*> joined = membership_.Need();
   if (!joined) return {false, false, joined.error().message};
+  if (const Status own = membership_.CheckUnclaimed(); !own) {
+    return {false, false, own.error().message};
+  }
   const Member& member = **joined;
   const auto view = member.map().Get();
   const auto judge_by_liveness = [&] {

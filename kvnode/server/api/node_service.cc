@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <kv_types.tcc>
 #include <node_types.tcc>
+#include <utility>
 
 #include "kvnode/base/logging.h"
 #include "kvnode/client/wire/wire_admin.h"
@@ -106,8 +107,14 @@ wire::StatsReply Stats(const NodeFacts& facts) {
   return reply;
 }
 
-Result<wire::IdentifyReply> Identify(const NodeFacts& facts, const wire::IdentifyRequest& request) {
-  RETURN_IF_ERROR(CheckCluster(request, facts));
+Result<wire::IdentifyReply> Identify(const NodeFacts& facts, Membership& membership,
+                                     const wire::IdentifyRequest& request) {
+  if (const Status is_own = CheckCluster(request, facts); !is_own) {
+    if (std::cmp_equal(request.expected_node_id, facts.node.value())) {
+      membership.NoteClaimBy(request.cluster_id);
+    }
+    return Fail(is_own.error());
+  }
   wire::IdentifyReply reply;
   ASSIGN_OR_RETURN(const int32_t version, VersionFor(request));
   reply.__set_version(version);
@@ -202,8 +209,8 @@ void AddInfoMethods(Front& front, rpc::Dispatcher& dispatcher, const NodeFacts& 
 void AddNodeMethods(Front& front, rpc::Dispatcher& dispatcher, const NodeFacts& facts,
                     Membership& membership) {
   front.Add<Rpc::kIdentify>(dispatcher, Runs::kHere,
-                            [&facts](const Exchange&, wire::IdentifyRequest& request) {
-                              return Identify(facts, request);
+                            [&facts, &membership](const Exchange&, wire::IdentifyRequest& request) {
+                              return Identify(facts, membership, request);
                             });
   front.Add<Rpc::kHeartbeat>(
       dispatcher, Runs::kHere,

@@ -18,6 +18,11 @@ bool WorksWithoutCluster(Rpc rpc) {
          rpc == Rpc::kClusterInit || rpc == Rpc::kIdentify || rpc == Rpc::kAdopt;
 }
 
+bool UsesData(Rpc rpc) {
+  return RowOf(rpc).grant || rpc == Rpc::kKeyspaceList || rpc == Rpc::kCheckpointList ||
+         rpc == Rpc::kGrantList || rpc == Rpc::kGrantSet;
+}
+
 }  // namespace
 
 void Readiness::Opened() {
@@ -32,7 +37,7 @@ Status Readiness::CheckServes(Rpc rpc) const {
     return Fail(ErrorCode::kUnavailable, "the node is starting; retry, or use another node");
   }
   if (needs_cluster_ && !WorksWithoutCluster(rpc)) RETURN_IF_ERROR(membership_.Need());
-  return {};
+  return UsesData(rpc) ? membership_.CheckUnclaimed() : Status();
 }
 
 Status Readiness::CheckMapIsCurrent() const {

@@ -7,6 +7,7 @@
 
 #include "kvnode/base/logging.h"
 #include "kvnode/cluster/map_edit.h"
+#include "kvnode/findings/founder_findings.h"
 #include "kvnode/server/member/damaged_store.h"
 
 namespace metaring::server {
@@ -125,6 +126,31 @@ Status Membership::Adopt(const ClusterState& state) {
         "the cluster map records another data directory for this node; repeat `kvctl cluster add`");
   }
   return Open({cluster_id, self_.node.value(), directory_}, state);
+}
+
+void Membership::NoteClaimBy(std::string_view cluster_id) {
+  is_claimed_ = true;
+  const Status serves = CheckUnclaimed();
+  if (serves || has_logged_claim_.exchange(true)) return;
+  LogError("cluster", "called by cluster {}: {}", Escaped(cluster_id), serves.error().message);
+}
+
+Status Membership::CheckUnclaimed() const {
+  if (!is_claimed_ || !parts_.config.cluster_id.empty()) return {};
+  const Member* const member = Get();
+  if (member == nullptr || member->map().Get()->map().nodes.size() > 1) return {};
+  return Fail(ErrorCode::kUnavailable,
+              fmt::format("node {} is alone in cluster {}, and {}; {}", self_.node.value(),
+                          member->identity().cluster_id, findings::kClaimedWarning,
+                          findings::kClaimedAdvice));
+}
+
+std::optional<std::string> Membership::FounderWarning() const {
+  if (!CheckUnclaimed()) return findings::kClaimedWarning;
+  const Member* const member = Get();
+  const bool would_found = parts_.config.start_alone && parts_.config.cluster_id.empty();
+  if (!would_found || member == nullptr || member->map().Get()->member_count() < 2) return {};
+  return findings::kStartAloneWarning;
 }
 
 }  // namespace metaring::server

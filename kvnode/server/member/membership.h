@@ -1,19 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Membership: whether this node is in a cluster, and the ways into one. A node waits until it makes
-// a cluster (cluster_init, or `node.start_alone`) or is taken into one (node_add at another node,
-// which then says `adopt` here); from then on, and after every restart, it is a Member.
+// Membership: whether this node is in a cluster. A new node waits until it creates a cluster
+// (cluster_init, or `node.start_alone`) or is added to one (node_add at another node, which then
+// calls `adopt` here). From then on, and after every restart, it is a Member.
 //
 //                 Found, Adopt
 //      waiting ------------------> member         a directory with a file NODE: member at once
 //
-// A node of the map that waits has lost its directory: the others take it back (Member::TakeBack).
+// A member that lost its directory waits too, and its peers readmit it (Member::TakeBack). If it
+// creates a cluster instead, whatever clients write there is lost when the operator makes it
+// rejoin. Its old peers keep calling it, so it notices that, and stops serving data.
 #ifndef METARING_KVNODE_SERVER_MEMBER_MEMBERSHIP_H_
 #define METARING_KVNODE_SERVER_MEMBER_MEMBERSHIP_H_
 
 #include <atomic>
 #include <memory>
+#include <optional>
 #include <string>
+#include <string_view>
 
 #include "kvnode/base/mutex.h"
 #include "kvnode/server/member/member.h"
@@ -61,6 +65,14 @@ class Membership {
   // another one, or the configuration says another, or the map does not have this node.
   Status Adopt(const cluster::ClusterState& state);
 
+  // A node of a cluster that this node is not in has called it as one of its members.
+  void NoteClaimBy(std::string_view cluster_id);
+  // kUnavailable: that has happened since the start, this node's own cluster has never had a second
+  // node, and `node.cluster_id` does not confirm that cluster.
+  Status CheckUnclaimed() const;
+  // For HealthReport::warnings; see findings/founder_findings.h.
+  std::optional<std::string> FounderWarning() const;
+
  private:
   Status Open(const NodeIdentity& identity, const std::optional<cluster::ClusterState>& first)
       REQUIRES(mutex_);
@@ -72,6 +84,8 @@ class Membership {
   Mutex mutex_;  // held while the node becomes a member
   std::unique_ptr<Member> owned_ GUARDED_BY(mutex_);
   std::atomic<Member*> member_{nullptr};
+  std::atomic<bool> is_claimed_{false};  // never reset
+  std::atomic<bool> has_logged_claim_{false};
 };
 
 }  // namespace metaring::server

@@ -90,6 +90,7 @@ std::vector<std::string> Operators::WhyNotReady() const {
   if (member == nullptr) {
     return {"the node is still starting, or is not in a cluster yet (kvctl cluster init)"};
   }
+  if (const Status own = parts_.membership.CheckUnclaimed(); !own) return {own.error().message};
   const cluster::ReplicaCounts counts = member->LastReport().replicas;
   if (2 * counts.leaderless <= counts.replicas) return {};
   return {fmt::format("{} of {} local replicas have no leader: too few other nodes are reachable",
