@@ -13,9 +13,6 @@ struct IdentifyRequest {
   2: optional i32 version_max
   3: optional string cluster_id   // of the asking node: another cluster's is FORMAT_MISMATCH
   4: optional i64 node_id         // of the asking node
-  // The member that the asking node's cluster has at this address. Absent: it expects none, or is
-  // older than 0.3.0.
-  5: optional i64 expected_node_id
 }
 struct IdentifyReply {
   1: optional i32 version

@@ -174,13 +174,12 @@ PeerLink::~PeerLink() {
 rpc::Greeting PeerLink::GreetingOf() const {
   rpc::Greeting greeting;
   greeting.method = "identify";
-  greeting.make = [cluster_id = options_.cluster_id, self = options_.self, peer = address_.node] {
+  greeting.make = [cluster_id = options_.cluster_id, self = options_.self] {
     wire::Node_identify_args arguments;
     arguments.request.__set_version_min(kVersion);
     arguments.request.__set_version_max(kVersion);
     arguments.request.__set_cluster_id(cluster_id);
     arguments.request.__set_node_id(static_cast<int64_t>(self.value()));
-    arguments.request.__set_expected_node_id(static_cast<int64_t>(peer.value()));
     arguments.__isset.request = true;
     Bytes frame = rpc::BeginFrame(rpc::MessageType::kCall, "identify", 0);
     rpc::AppendEncoded(frame, arguments);

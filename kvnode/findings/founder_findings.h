@@ -5,6 +5,10 @@
 #ifndef METARING_KVNODE_FINDINGS_FOUNDER_FINDINGS_H_
 #define METARING_KVNODE_FINDINGS_FOUNDER_FINDINGS_H_
 
+#include <string>
+
+#include "kvnode/base/bytes.h"
+
 namespace metaring::findings {
 
 // In HealthReport::warnings. kvctl compares these texts, so they must not change.
@@ -15,8 +19,15 @@ inline constexpr char kStartAloneWarning[] =
 
 inline constexpr char kClaimedAdvice[] =
     "if it lost its disk, stop it, set node.start_alone to false, move its new data directory "
-    "away and start it; to use the new cluster or back it up, set node.cluster_id to its ID and "
-    "restart the node";
+    "away, start it, and remount its volumes; that discards whatever clients wrote to the new "
+    "cluster. To keep that cluster or back it up first, set node.cluster_id to its ID and restart "
+    "the node; unset the option before the node rejoins";
+
+// The error of a node that gives kClaimedWarning.
+inline std::string ClaimedText(ByteView own_cluster_id) {
+  return "this node is alone in cluster " + Escaped(own_cluster_id) + ", and " + kClaimedWarning +
+         "; " + kClaimedAdvice;
+}
 
 }  // namespace metaring::findings
 

@@ -44,7 +44,7 @@ metaring_library(metaring_server
           member/leader_map.cc member/replica_store.cc
           api/recovery_service.cc member/forced_recovery.cc member/keyspace_splits.cc
           api/repair_service.cc member/damaged_store.cc member/integrity_options.cc
-          member/saved_replica.cc
+          member/saved_replica.cc member/cluster_claim.cc
           replicated/engine_loop.cc replicated/keyspace_table.cc
           status/node_metrics.cc status/operators.cc status/status_findings.cc
           status/keyspace_list.cc status/status_page.cc api/snapshot_service.cc api/client_error.cc

@@ -54,6 +54,11 @@ class CalledByOldPeers(FounderTest):
         return run(KVCTL, '--config', self.config_of([self.wiped.address]), *arguments,
                    status=status)
 
+    def hurried(self, *arguments, status):
+        """For requests that are retried until their deadline."""
+        config = self.config_of([self.wiped.address], 'deadline_ms = 5000')
+        return run(KVCTL, '--config', config, *arguments, status=status)
+
     def refusal_of(self, method, request):
         with self.wiped.connect() as client:
             try:
@@ -62,11 +67,11 @@ class CalledByOldPeers(FounderTest):
                 return refusal.code, CLAIM in refusal.message
         return None
 
-    def call_from_another_cluster(self, expected):
+    def call_from_another_cluster(self, refusal='not to cluster'):
         as_node = self.wiped.context(self.member.name)
         with Connection(self.wiped.node_address, as_node) as peer:
-            with self.assertRaisesRegex(Refused, 'not to cluster'):
-                peer.call('identify', {3: 32 * '0', 4: I64(2), **expected})
+            with self.assertRaisesRegex(Refused, refusal):
+                peer.call('identify', {3: 32 * '0', 4: I64(2)})
 
     def await_refusal(self):
         wait_until(lambda: self.refusal_of('keyspace_list', {}) == (UNAVAILABLE, True),
@@ -76,10 +81,11 @@ class CalledByOldPeers(FounderTest):
         self.restart()
         self.await_refusal()
         self.assertEqual(self.refusal_of('keyspace_create', {1: 'ks'}), (UNAVAILABLE, True))
-        hurried = self.config_of([self.wiped.address], 'deadline_ms = 5000')
-        self.assertIn(CLAIM, run(KVCTL, '--config', hurried, 'put', 'ks', 'key', 'value', status=1))
-        self.assertIn(CLAIM, self.kvctl('status', status=1))
-        self.assertIn(CLAIM, self.kvctl('health', '--cluster', status=1))
+        self.assertIn(CLAIM, self.hurried('put', 'ks', 'key', 'value', status=1))
+        for command in ('status', 'health', 'health --cluster', 'cluster wait'):
+            said = self.kvctl(*command.split(), status=1)
+            self.assertIn(CLAIM, said)
+            self.assertNotIn('gave up after', said)
         findings = json.loads(self.kvctl('doctor', '-o', 'json', status=1))['findings']
         self.assertEqual([(each['check'], each['severity']) for each in findings
                           if CLAIM in each['text']], [('cluster', 'problem')])
@@ -97,21 +103,41 @@ class CalledByOldPeers(FounderTest):
         self.await_refusal()
         own = (self.wiped.directory / 'data/NODE').read_text().split('cluster ')[1].split()[0]
         self.restart(f'cluster_id = "{own}"')
-        self.call_from_another_cluster({5: I64(1)})
+        self.call_from_another_cluster()
         self.assertIn('early', self.kvctl('get', 'new', 'key'))
 
-    def test_a_cluster_that_init_creates_on_it_serves_no_client(self):
-        self.restart('start_alone = false')
-        self.kvctl('cluster', 'init', '--ring-size', 16)
+    def test_it_refuses_after_a_restart_that_no_peer_sees(self):
+        self.restart()
+        self.wiped.await_said('called by cluster')
+        self.restart(is_reachable=False)
+        self.assertEqual(self.refusal_of('keyspace_list', {}), (UNAVAILABLE, True))
+
+    def test_it_refuses_under_another_id(self):
+        self.own_config = self.own_config.replace('id = 1', 'id = 7')
+        self.restart()
         self.await_refusal()
 
-    def test_a_call_that_is_meant_for_another_node_changes_nothing(self):
-        self.restart(is_reachable=False)
-        for expected in ({}, {5: I64(3)}):
-            self.call_from_another_cluster(expected)
-            self.assertIsNone(self.refusal_of('keyspace_list', {}))
-        self.call_from_another_cluster({5: I64(1)})
-        self.assertEqual(self.refusal_of('keyspace_list', {}), (UNAVAILABLE, True))
+    def test_its_cluster_cannot_grow(self):
+        self.restart()
+        self.await_refusal()
+        new = self.cluster.start_node(self)
+        self.assertIn(CLAIM, self.hurried('cluster', 'add', new.node_address, status=1))
+
+    def test_init_waits_until_the_old_cluster_has_stopped(self):
+        self.restart('start_alone = false')
+        self.call_from_another_cluster('not a member')
+        self.assertIn('not creating a cluster', self.hurried('cluster', 'init', status=1))
+        self.member.kill()
+        self.kvctl('cluster', 'init', '--ring-size', 16)
+        self.kvctl('keyspace', 'create', 'new')
+
+    def test_a_node_with_another_name_at_its_address_is_not_claimed(self):
+        self.wiped.cert('create-node', 'other', '--host', '127.0.0.1')
+        for suffix in ('crt', 'key'):
+            self.own_config = self.own_config.replace(f'node-1.{suffix}', f'other.{suffix}')
+        self.restart()
+        self.member.await_said('"other"')
+        self.assertIsNone(self.refusal_of('keyspace_list', {}))
 
     def test_after_it_has_rejoined_it_serves_and_warns_of_start_alone(self):
         self.restart()
@@ -122,7 +148,7 @@ class CalledByOldPeers(FounderTest):
         self.cluster.nodes[2].start()
         run(KVCTL, '--config', self.config_of([self.member.address]), 'cluster', 'wait',
             '--all-nodes')
-        self.call_from_another_cluster({5: I64(1)})
+        self.call_from_another_cluster()
         self.assertIsNone(self.refusal_of('keyspace_list', {}))
         self.assertNotIn('start_alone', self.kvctl('doctor', status=None))
         self.restart()

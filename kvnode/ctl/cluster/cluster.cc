@@ -48,6 +48,7 @@ void PrintWarnings(const client::HealthReport& report) {
 Result<int> Health(client::RemoteCluster& cluster, const StoreOptions& options) {
   client::RemoteAdmin admin(cluster);
   ASSIGN_OR_RETURN(const auto report, admin.HealthCheck(cluster.DefaultDeadline()));
+  RETURN_IF_ERROR(RefuseClaimed(cluster, report));
   if (options.json()) {
     RETURN_IF_ERROR(PrintJson(ToJson(report)));
   } else {

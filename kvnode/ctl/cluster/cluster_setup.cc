@@ -11,6 +11,8 @@
 #include "kvnode/client/remote/remote_admin.h"
 #include "kvnode/ctl/cluster/ask_nodes.h"
 #include "kvnode/ctl/note.h"
+#include "kvnode/findings/clock_findings.h"
+#include "kvnode/findings/founder_findings.h"
 #include "kvnode/placement/slot.h"
 
 namespace metaring::ctl {
@@ -175,6 +177,12 @@ Status RefuseWaiting(client::RemoteCluster& cluster) {
               fmt::format("{} is not in a cluster yet; create one with `kvctl cluster init`, or "
                           "name a member of your cluster with -e",
                           Escaped(hello->node_name)));
+}
+
+Status RefuseClaimed(client::RemoteCluster& cluster, const client::HealthReport& health) {
+  if (!findings::WarnsOf(health, findings::kClaimedWarning)) return {};
+  const auto hello = cluster.nodes().hello();
+  return Fail(ErrorCode::kUnavailable, findings::ClaimedText(hello ? hello->cluster_id : ""));
 }
 
 Result<uint32_t> RingSizeFor(uint32_t expected_nodes, size_t initial_nodes) {

@@ -43,6 +43,8 @@ Status TakeIn(const client::RemoteOptions& options, const client::ClusterMap& ma
 
 // kUnavailable when the node that has answered is in no cluster yet.
 Status RefuseWaiting(client::RemoteCluster& cluster);
+// kUnavailable if `health` says that its node serves no data because another cluster claims it.
+Status RefuseClaimed(client::RemoteCluster& cluster, const client::HealthReport& health);
 
 // The ring size for a cluster that may grow to `expected_nodes`: a power of two, at least 256.
 // kInvalidArgument if the cluster starts with more nodes than that.

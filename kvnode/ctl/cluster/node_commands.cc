@@ -320,6 +320,10 @@ Result<int> WaitForMovement(client::RemoteCluster& cluster, const StoreOptions& 
       RequireClusterVersion(map, placement::kClusterVersion2, "following data movement"));
   // Fails at once for a caller who is not an admin.
   RETURN_IF_ERROR(admin.GetNodeStatus(cluster.DefaultDeadline()));
+  if (map.nodes.size() == 1) {
+    ASSIGN_OR_RETURN(const auto health, admin.HealthCheck(cluster.DefaultDeadline()));
+    RETURN_IF_ERROR(RefuseClaimed(cluster, health));
+  }
   ASSIGN_OR_RETURN(const std::set<NodeId> unchecked,
                    AwaitReplicas(cluster.options(), std::move(map), unreachable));
   if (options.json()) {

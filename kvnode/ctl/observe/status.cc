@@ -26,6 +26,7 @@ Result<int> ShowStatus(client::RemoteCluster& cluster, const StoreOptions& optio
   const auto deadline = cluster.DefaultDeadline();
   ASSIGN_OR_RETURN(client::ClusterMap map, admin.GetClusterMap(deadline));
   ASSIGN_OR_RETURN(const auto health, admin.HealthCheck(deadline));
+  RETURN_IF_ERROR(RefuseClaimed(cluster, health));
   ASSIGN_OR_RETURN(const auto keyspaces,
                    admin.ListKeyspaces(deadline, client::Unconfirmed::kAccepted));
   const auto hello = cluster.nodes().hello();

@@ -8,7 +8,6 @@
 #include <algorithm>
 #include <kv_types.tcc>
 #include <node_types.tcc>
-#include <utility>
 
 #include "kvnode/base/logging.h"
 #include "kvnode/client/wire/wire_admin.h"
@@ -110,9 +109,8 @@ wire::StatsReply Stats(const NodeFacts& facts) {
 Result<wire::IdentifyReply> Identify(const NodeFacts& facts, Membership& membership,
                                      const wire::IdentifyRequest& request) {
   if (const Status is_own = CheckCluster(request, facts); !is_own) {
-    if (std::cmp_equal(request.expected_node_id, facts.node.value())) {
-      membership.NoteClaimBy(request.cluster_id);
-    }
+    // Only a connection to a member names a cluster.
+    membership.NoteClaimBy(request.cluster_id);
     return Fail(is_own.error());
   }
   wire::IdentifyReply reply;

@@ -18,9 +18,10 @@ bool WorksWithoutCluster(Rpc rpc) {
          rpc == Rpc::kClusterInit || rpc == Rpc::kIdentify || rpc == Rpc::kAdopt;
 }
 
-bool UsesData(Rpc rpc) {
+// A second node would end the doubt about the cluster (ClusterClaim).
+bool NeedsUnclaimed(Rpc rpc) {
   return RowOf(rpc).grant || rpc == Rpc::kKeyspaceList || rpc == Rpc::kCheckpointList ||
-         rpc == Rpc::kGrantList || rpc == Rpc::kGrantSet;
+         rpc == Rpc::kGrantList || rpc == Rpc::kGrantSet || rpc == Rpc::kNodeAdd;
 }
 
 }  // namespace
@@ -37,7 +38,7 @@ Status Readiness::CheckServes(Rpc rpc) const {
     return Fail(ErrorCode::kUnavailable, "the node is starting; retry, or use another node");
   }
   if (needs_cluster_ && !WorksWithoutCluster(rpc)) RETURN_IF_ERROR(membership_.Need());
-  return UsesData(rpc) ? membership_.CheckUnclaimed() : Status();
+  return NeedsUnclaimed(rpc) ? membership_.CheckUnclaimed() : Status();
 }
 
 Status Readiness::CheckMapIsCurrent() const {

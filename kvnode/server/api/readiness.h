@@ -35,7 +35,8 @@ class Readiness {
   void Opened();
 
   // kUnavailable before Opened, and for methods that need a cluster while the node is in none.
-  // Also for methods on keyspaces and grants, while Membership::CheckUnclaimed fails.
+  // Also for node_add and the methods on keyspaces and grants, while Membership::CheckUnclaimed
+  // fails.
   Status CheckServes(Rpc rpc) const;
   // kUnavailable until a restarted node has compared its map with a majority of the map's replicas.
   // It passes after kMapWaitMax unless a live peer has a newer map, because clients open a keyspace

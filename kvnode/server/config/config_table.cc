@@ -46,8 +46,8 @@ std::vector<ConfigOption> NodeOptions() {
        "Create a single-node cluster if the data directory is new. Otherwise the node waits for "
        "`kvctl cluster init` or `kvctl cluster add`. Set this to false once other nodes have "
        "joined: a node that lost its data directory would create a new, empty cluster instead of "
-       "rejoining. Once an old peer calls it, it refuses to serve that cluster, unless cluster_id "
-       "names it."},
+       "rejoining. Once an old peer calls it, it refuses to serve that cluster, unless "
+       "node.cluster_id names that cluster."},
       {"node.ring_size", Kind::kNumber, &Config::ring_size,
        "Number of ring slots in a cluster that start_alone creates. It cannot be changed later. "
        "Allow at least 16 for each node that the cluster will ever have.",

@@ -24,6 +24,7 @@ Status Membership::Begin(const Self& self) {
   const NodeIdentity wanted{parts_.config.cluster_id, self.node.value()};
   ASSIGN_OR_RETURN(const auto found, FindIdentity(parts_.config.data_directory, wanted));
   if (found) {
+    claim_.Load();
     const MutexLock lock(mutex_);
     return Open(wanted, std::nullopt);
   }
@@ -86,6 +87,7 @@ Result<std::string> Membership::Found(uint32_t ring_size, uint32_t version) {
     return Fail(ErrorCode::kExists, fmt::format("node {} already belongs to cluster {}",
                                                 self_.node.value(), owned_->identity().cluster_id));
   }
+  RETURN_IF_ERROR(claim_.CheckMayFound());
   std::string cluster_id = parts_.config.cluster_id;
   if (cluster_id.empty()) {
     ASSIGN_OR_RETURN(cluster_id, NewClusterId());
@@ -109,8 +111,8 @@ Status Membership::Adopt(const ClusterState& state) {
   const std::string& own = owned_ ? owned_->identity().cluster_id : parts_.config.cluster_id;
   if (!own.empty() && own != cluster_id) {
     return Fail(ErrorCode::kFormatMismatch,
-                fmt::format("node {} belongs to cluster {}, not {}", self_.node.value(), own,
-                            Escaped(cluster_id)));
+                fmt::format("node {} belongs to cluster {}, not {}{}", self_.node.value(), own,
+                            Escaped(cluster_id), owned_ ? "" : "; check node.cluster_id"));
   }
   if (owned_ != nullptr) return {};
   RETURN_IF_ERROR(placement::ValidateMap(state.map));
@@ -126,23 +128,6 @@ Status Membership::Adopt(const ClusterState& state) {
         "the cluster map records another data directory for this node; repeat `kvctl cluster add`");
   }
   return Open({cluster_id, self_.node.value(), directory_}, state);
-}
-
-void Membership::NoteClaimBy(std::string_view cluster_id) {
-  is_claimed_ = true;
-  const Status serves = CheckUnclaimed();
-  if (serves || has_logged_claim_.exchange(true)) return;
-  LogError("cluster", "called by cluster {}: {}", Escaped(cluster_id), serves.error().message);
-}
-
-Status Membership::CheckUnclaimed() const {
-  if (!is_claimed_ || !parts_.config.cluster_id.empty()) return {};
-  const Member* const member = Get();
-  if (member == nullptr || member->map().Get()->map().nodes.size() > 1) return {};
-  return Fail(ErrorCode::kUnavailable,
-              fmt::format("node {} is alone in cluster {}, and {}; {}", self_.node.value(),
-                          member->identity().cluster_id, findings::kClaimedWarning,
-                          findings::kClaimedAdvice));
 }
 
 std::optional<std::string> Membership::FounderWarning() const {

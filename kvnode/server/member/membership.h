@@ -7,9 +7,8 @@
 //                 Found, Adopt
 //      waiting ------------------> member         a directory with a file NODE: member at once
 //
-// A member that lost its directory waits too, and its peers readmit it (Member::TakeBack). If it
-// creates a cluster instead, whatever clients write there is lost when the operator makes it
-// rejoin. Its old peers keep calling it, so it notices that, and stops serving data.
+// A member that lost its directory waits too, and its peers readmit it (Member::TakeBack).
+// ClusterClaim keeps it from serving a new cluster instead.
 #ifndef METARING_KVNODE_SERVER_MEMBER_MEMBERSHIP_H_
 #define METARING_KVNODE_SERVER_MEMBER_MEMBERSHIP_H_
 
@@ -20,6 +19,7 @@
 #include <string_view>
 
 #include "kvnode/base/mutex.h"
+#include "kvnode/server/member/cluster_claim.h"
 #include "kvnode/server/member/member.h"
 
 namespace metaring::server {
@@ -44,7 +44,8 @@ class Membership {
     std::string address;       // for clients
     std::string peer_address;  // for nodes
   };
-  explicit Membership(const Parts& parts) : parts_(parts), directory_(NewDirectoryNumber()) {}
+  explicit Membership(const Parts& parts)
+      : parts_(parts), directory_(NewDirectoryNumber()), claim_(parts.config, parts.clock) {}
 
   // Opens what is there; or with node.start_alone makes a cluster; or waits.
   Status Begin(const Self& self);
@@ -59,17 +60,16 @@ class Membership {
   // kUnavailable: it waits.
   Result<Member*> Need() const;
 
-  // The id of the new cluster. kExists: it is in one; kInvalidArgument for the ring's size.
+  // The id of the new cluster. kExists: it is in one; kInvalidArgument for the ring's size;
+  // kUnavailable: another cluster claims it.
   Result<std::string> Found(uint32_t ring_size, uint32_t version = placement::kClusterVersionMax);
   // As a node of that cluster. Again for one that it is in: nothing. kFormatMismatch: it is in
   // another one, or the configuration says another, or the map does not have this node.
   Status Adopt(const cluster::ClusterState& state);
 
-  // A node of a cluster that this node is not in has called it as one of its members.
-  void NoteClaimBy(std::string_view cluster_id);
-  // kUnavailable: that has happened since the start, this node's own cluster has never had a second
-  // node, and `node.cluster_id` does not confirm that cluster.
-  Status CheckUnclaimed() const;
+  // See ClusterClaim.
+  void NoteClaimBy(std::string_view cluster_id) { claim_.Note(Get(), cluster_id); }
+  Status CheckUnclaimed() const { return claim_.CheckMayServe(Get()); }
   // For HealthReport::warnings; see findings/founder_findings.h.
   std::optional<std::string> FounderWarning() const;
 
@@ -80,12 +80,11 @@ class Membership {
   const Parts parts_;
   const uint64_t directory_;  // of the data directory, should this process make it
   Self self_;                 // constant after Begin
+  ClusterClaim claim_;
 
   Mutex mutex_;  // held while the node becomes a member
   std::unique_ptr<Member> owned_ GUARDED_BY(mutex_);
   std::atomic<Member*> member_{nullptr};
-  std::atomic<bool> is_claimed_{false};  // never reset
-  std::atomic<bool> has_logged_claim_{false};
 };
 
 }  // namespace metaring::server
