@@ -67,11 +67,14 @@ class CalledByOldPeers(FounderTest):
                 return refusal.code, CLAIM in refusal.message
         return None
 
-    def call_from_another_cluster(self, refusal='not to cluster'):
+    def cluster_of(self, node):
+        return (node.directory / 'data/NODE').read_text().split('cluster ')[1].split()[0]
+
+    def call_from_another_cluster(self, refusal='not to cluster', cluster=32 * '0'):
         as_node = self.wiped.context(self.member.name)
         with Connection(self.wiped.node_address, as_node) as peer:
             with self.assertRaisesRegex(Refused, refusal):
-                peer.call('identify', {3: 32 * '0', 4: I64(2)})
+                peer.call('identify', {3: cluster, 4: I64(2)})
 
     def await_refusal(self):
         wait_until(lambda: self.refusal_of('keyspace_list', {}) == (UNAVAILABLE, True),
@@ -101,16 +104,26 @@ class CalledByOldPeers(FounderTest):
         self.kvctl('put', 'new', 'key', 'early')
         self.restart('start_alone = false')
         self.await_refusal()
-        own = (self.wiped.directory / 'data/NODE').read_text().split('cluster ')[1].split()[0]
-        self.restart(f'cluster_id = "{own}"')
+        self.restart(f'cluster_id = "{self.cluster_of(self.wiped)}"')
         self.call_from_another_cluster()
         self.assertIn('early', self.kvctl('get', 'new', 'key'))
 
     def test_it_refuses_after_a_restart_that_no_peer_sees(self):
         self.restart()
-        self.wiped.await_said('called by cluster')
+        wait_until((self.wiped.directory / 'data/CLAIMED').exists, 'the node records the claim')
         self.restart(is_reachable=False)
         self.assertEqual(self.refusal_of('keyspace_list', {}), (UNAVAILABLE, True))
+
+    def test_one_call_of_a_peer_with_an_outdated_map_stops_it_only_briefly(self):
+        self.restart(is_reachable=False)
+        self.call_from_another_cluster()
+        self.assertEqual(self.refusal_of('keyspace_list', {}), (UNAVAILABLE, True))
+        self.kvctl('keyspace', 'create', 'new')
+
+    def test_init_does_not_reuse_the_id_of_the_cluster_that_calls(self):
+        self.restart(f'cluster_id = "{self.cluster_of(self.member)}"')
+        self.call_from_another_cluster('not a member', self.cluster_of(self.member))
+        self.assertIn('not creating a cluster', self.hurried('cluster', 'init', status=1))
 
     def test_it_refuses_under_another_id(self):
         self.own_config = self.own_config.replace('id = 1', 'id = 7')

@@ -20,10 +20,12 @@ namespace {
 constexpr char kClaimedFile[] = "CLAIMED";
 // Peers call at least every three seconds (PeerLinksOptions::pause_max).
 constexpr int64_t kCallsEndedAfterNanos = 10'000'000'000;
+constexpr int64_t kRecordAfterNanos = 15'000'000'000;
 
 Status RecordClaim(const std::string& directory) {
   ASSIGN_OR_RETURN(const auto disk, OpenPosixDisk(directory));
-  RETURN_IF_ERROR(disk->Create(kClaimedFile));
+  const auto file = disk->Create(kClaimedFile);
+  if (!file && file.error().code != ErrorCode::kExists) return Fail(file.error());
   return disk->SyncDirectory();
 }
 
@@ -31,22 +33,31 @@ Status RecordClaim(const std::string& directory) {
 
 void ClusterClaim::Load() {
   std::error_code ignored;
-  is_claimed_ = std::filesystem::exists(config_.data_directory + "/" + kClaimedFile, ignored);
+  is_recorded_ = std::filesystem::exists(config_.data_directory + "/" + kClaimedFile, ignored);
 }
 
 void ClusterClaim::Note(const Member* member, std::string_view cluster_id) {
-  may_found_at_ns_ = clock_.MonotonicNanos() + kCallsEndedAfterNanos;
-  if (!IsInDoubt(member) || is_claimed_.exchange(true)) return;
-  if (const Status recorded = RecordClaim(config_.data_directory); !recorded) {
-    LogError("cluster", "cannot record that another cluster has called: {}",
+  if (!config_.cluster_id.empty() && config_.cluster_id != cluster_id) return;
+  const int64_t now_ns = clock_.MonotonicNanos();
+  const bool is_first = calls_end_at_ns_.exchange(now_ns + kCallsEndedAfterNanos) <= now_ns;
+  if (is_first) calls_began_at_ns_ = now_ns;
+  if (!IsInDoubt(member)) return;
+  if (is_first) {
+    LogError("cluster", "called by cluster {}: {}", Escaped(cluster_id),
+             findings::ClaimedText(member->identity().cluster_id));
+  }
+  const bool has_lasted = now_ns - calls_began_at_ns_ >= kRecordAfterNanos;
+  if (is_recorded_ || !has_lasted || config_.insecure_plain_text) return;
+  const Status recorded = RecordClaim(config_.data_directory);
+  is_recorded_ = recorded.has_value();
+  if (!recorded) {
+    LogError("cluster", "cannot record that another cluster lists this node; will retry: {}",
              recorded.error().message);
   }
-  LogError("cluster", "called by cluster {}: {}", Escaped(cluster_id),
-           findings::ClaimedText(member->identity().cluster_id));
 }
 
 Status ClusterClaim::CheckMayFound() const {
-  if (!config_.cluster_id.empty() || clock_.MonotonicNanos() >= may_found_at_ns_) return {};
+  if (!IsBeingCalled()) return {};
   return Fail(ErrorCode::kUnavailable,
               "not creating a cluster, because a running cluster lists this node as a member; it "
               "readmits the node once a majority is up. If that majority is lost, use `kvctl "
@@ -54,8 +65,13 @@ Status ClusterClaim::CheckMayFound() const {
 }
 
 Status ClusterClaim::CheckMayServe(const Member* member) const {
-  if (!is_claimed_ || !IsInDoubt(member)) return {};
+  const bool is_claimed = is_recorded_ || IsBeingCalled();
+  if (!is_claimed || !IsInDoubt(member)) return {};
   return Fail(ErrorCode::kUnavailable, findings::ClaimedText(member->identity().cluster_id));
+}
+
+bool ClusterClaim::IsBeingCalled() const {
+  return clock_.MonotonicNanos() < calls_end_at_ns_;
 }
 
 // The map also lists removed nodes, so a cluster that has shrunk is not in doubt.

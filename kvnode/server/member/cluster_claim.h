@@ -5,9 +5,12 @@
 // operator makes it rejoin. But its old peers keep calling its address, and over TLS they first
 // check that its certificate has the member's name. Such a call is a claim on this node.
 //
-// A claimed node creates no cluster, and does not serve one that has never had a second node. The
-// operator overrides both with `node.cluster_id`. The empty file DIRECTORY/CLAIMED keeps the claim
-// across restarts.
+// While the calls continue, the node creates no cluster, and does not serve one that has never had
+// a second node. The operator overrides both by naming another cluster in `node.cluster_id`.
+//
+// The empty file DIRECTORY/CLAIMED makes the claim permanent. It is created only after calls over
+// TLS have gone on for a while: a peer with an outdated map also calls a node that was removed, and
+// over plain text a call may be meant for another node.
 #ifndef METARING_KVNODE_SERVER_MEMBER_CLUSTER_CLAIM_H_
 #define METARING_KVNODE_SERVER_MEMBER_CLUSTER_CLAIM_H_
 
@@ -32,7 +35,7 @@ class ClusterClaim {
 
   // Reads the claim that an earlier process has recorded.
   void Load();
-  // A node of a cluster that this node is not in has called. The first claim waits for the disk.
+  // A node of a cluster that this node is not in has called. This may wait for the disk.
   void Note(const Member* member, std::string_view cluster_id);
 
   // kUnavailable while the calls continue. They end if that cluster is being shut down.
@@ -41,12 +44,15 @@ class ClusterClaim {
   Status CheckMayServe(const Member* member) const;
 
  private:
+  bool IsBeingCalled() const;
   bool IsInDoubt(const Member* member) const;
 
   const Config& config_;
   const Clock& clock_;
-  std::atomic<bool> is_claimed_{false};  // never reset
-  std::atomic<int64_t> may_found_at_ns_{std::numeric_limits<int64_t>::min()};
+  std::atomic<bool> is_recorded_{false};  // never reset
+  // Without another call, the current series of calls counts as ended at this time.
+  std::atomic<int64_t> calls_end_at_ns_{std::numeric_limits<int64_t>::min()};
+  std::atomic<int64_t> calls_began_at_ns_{0};
 };
 
 }  // namespace metaring::server
