@@ -149,11 +149,16 @@ class Neighbours(RepairTest):
         self.start_cluster(count=1, keyspace={'placement': metaring.Placement.WHOLE},
                            store={'scrub_interval_seconds': 0})
         node = self.nodes[0]
+        # One transaction, because a flush between two puts can leave an old version of the page in
+        # the file. That version holds other keys, whose neighbours are not those of the live page.
+        records = metaring.Transaction()
         for number in range(100):
-            self.keyspace.put(f'{number:03}', f'value-{number:03}-' + 'v' * 200)
+            records.put(f'{number:03}', f'value-{number:03}-' + 'v' * 200)
+        self.client.transact('ks', records)
         node.stop()
         copy_directory(node)
         pages = pages_with(node, b'value-050-')
+        self.assertEqual(len(pages), 1)
         lost = [number for number in range(100)
                 if pages_with(node, b'value-%03d-' % number) & pages]
         for deleted in (range(lost[0] - 5, lost[0]), range(lost[-1] + 1, lost[-1] + 20)):
