@@ -6,6 +6,7 @@ import concurrent.futures
 import json
 import shutil
 import socket
+import time
 import urllib.error
 import urllib.request
 
@@ -18,6 +19,7 @@ from node_harness import KVCTL
 
 REFUSAL = 'the endpoints belong to different clusters'
 CLAIM = 'another cluster lists it as a member'
+PEERS_CALL_WITHIN_SECONDS = 6  # a connection attempt that times out, and a pause
 
 
 class FounderTest(ClusterTest):
@@ -124,6 +126,13 @@ class CalledByOldPeers(FounderTest):
         self.restart(f'cluster_id = "{self.cluster_of(self.member)}"')
         self.call_from_another_cluster('not a member', self.cluster_of(self.member))
         self.assertIn('not creating a cluster', self.hurried('cluster', 'init', status=1))
+
+    def test_init_with_a_preset_id_gives_old_peers_time_to_call(self):
+        preset = self.cluster_of(self.member)
+        started = time.monotonic()
+        self.restart(f'cluster_id = "{preset}"', is_reachable=False)
+        self.assertIn(f'cluster {preset} created', self.kvctl('cluster', 'init', '--ring-size', 16))
+        self.assertGreater(time.monotonic() - started, PEERS_CALL_WITHIN_SECONDS)
 
     def test_it_refuses_under_another_id(self):
         self.own_config = self.own_config.replace('id = 1', 'id = 7')

@@ -3,9 +3,11 @@
 
 #include <fmt/format.h>
 
+#include <chrono>
 #include <filesystem>
 #include <string>
 #include <system_error>
+#include <thread>
 
 #include "kvnode/base/bytes.h"
 #include "kvnode/base/disk.h"
@@ -18,9 +20,11 @@ namespace metaring::server {
 namespace {
 
 constexpr char kClaimedFile[] = "CLAIMED";
-// Peers call at least every three seconds (PeerLinksOptions::pause_max).
+// Peers call at least every six seconds: PeerLinksOptions::connect_deadline plus pause_max.
+constexpr int64_t kFirstCallWithinNanos = 7'000'000'000;
 constexpr int64_t kCallsEndedAfterNanos = 10'000'000'000;
 constexpr int64_t kRecordAfterNanos = 15'000'000'000;
+constexpr std::chrono::milliseconds kPollInterval{20};
 
 Status RecordClaim(const std::string& directory) {
   ASSIGN_OR_RETURN(const auto disk, OpenPosixDisk(directory));
@@ -53,6 +57,13 @@ void ClusterClaim::Note(const Member* member, std::string_view cluster_id) {
   if (!recorded) {
     LogError("cluster", "cannot record that another cluster lists this node; will retry: {}",
              recorded.error().message);
+  }
+}
+
+void ClusterClaim::AwaitFirstCall(int64_t listening_since_ns) const {
+  const int64_t end_ns = listening_since_ns + kFirstCallWithinNanos;
+  while (!IsBeingCalled() && clock_.MonotonicNanos() < end_ns) {
+    std::this_thread::sleep_for(kPollInterval);
   }
 }
 

@@ -38,6 +38,8 @@ class ClusterClaim {
   // A node of a cluster that this node is not in has called. This may wait for the disk.
   void Note(const Member* member, std::string_view cluster_id);
 
+  // Sleeps until a peer calls, or would have called a node that has listened since that time.
+  void AwaitFirstCall(int64_t listening_since_ns) const;
   // kUnavailable while the calls continue. They end if that cluster is being shut down.
   Status CheckMayFound() const;
   // kUnavailable, with advice for the operator.

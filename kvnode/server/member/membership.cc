@@ -21,6 +21,7 @@ constexpr std::chrono::seconds kHandOverWithin{2};
 
 Status Membership::Begin(const Self& self) {
   self_ = self;
+  listening_since_ns_ = parts_.clock.MonotonicNanos();
   const NodeIdentity wanted{parts_.config.cluster_id, self.node.value()};
   ASSIGN_OR_RETURN(const auto found, FindIdentity(parts_.config.data_directory, wanted));
   if (found) {
@@ -82,6 +83,10 @@ Status Membership::Open(const NodeIdentity& identity, const std::optional<Cluste
 }
 
 Result<std::string> Membership::Found(uint32_t ring_size, uint32_t version) {
+  // A second cluster with the old ID could never be told from the first.
+  if (!parts_.config.cluster_id.empty() && Get() == nullptr) {
+    claim_.AwaitFirstCall(listening_since_ns_);
+  }
   const MutexLock lock(mutex_);
   if (owned_ != nullptr) {
     return Fail(ErrorCode::kExists, fmt::format("node {} already belongs to cluster {}",

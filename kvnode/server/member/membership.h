@@ -61,7 +61,8 @@ class Membership {
   Result<Member*> Need() const;
 
   // The id of the new cluster. kExists: it is in one; kInvalidArgument for the ring's size;
-  // kUnavailable: another cluster claims it.
+  // kUnavailable: another cluster claims it. With `node.cluster_id`, a node that has just started
+  // first waits some seconds for that cluster to call.
   Result<std::string> Found(uint32_t ring_size, uint32_t version = placement::kClusterVersionMax);
   // As a node of that cluster. Again for one that it is in: nothing. kFormatMismatch: it is in
   // another one, or the configuration says another, or the map does not have this node.
@@ -81,6 +82,7 @@ class Membership {
   const uint64_t directory_;  // of the data directory, should this process make it
   Self self_;                 // constant after Begin
   ClusterClaim claim_;
+  int64_t listening_since_ns_ = 0;  // constant after Begin
 
   Mutex mutex_;  // held while the node becomes a member
   std::unique_ptr<Member> owned_ GUARDED_BY(mutex_);

@@ -7,7 +7,8 @@ metaring_test(server_test
           api/expiry_test.cc api/front_test.cc api/name_table_test.cc api/read_pool_test.cc
           api/forwarded_scan_test.cc replicated/transaction_budget_test.cc
           config/config_test.cc
-          member/cluster_sight_test.cc member/node_identity_test.cc member/peer_finder_test.cc
+          member/cluster_claim_test.cc member/cluster_sight_test.cc member/node_identity_test.cc
+          member/peer_finder_test.cc
           replicated/batch_view_test.cc replicated/checkpoints_test.cc
           replicated/engine_loop_test.cc replicated/keyspace_table_test.cc
           replicated/replicated_kv_test.cc replicated/timer_queue_test.cc
