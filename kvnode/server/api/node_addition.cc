@@ -66,10 +66,23 @@ Result<bool> PutOrReplace(ClusterState& state, placement::ClusterNode node,
   return ReplaceNode(state.map, NodeId(static_cast<uint64_t>(request.replaces)), std::move(node));
 }
 
+// Nodes that share a node.cluster_id can create separate clusters with that ID. A true member is in
+// the map, with its data directory.
+Status CheckIsMember(const ClusterState& state, const placement::ClusterNode& node) {
+  const placement::ClusterNode* const known = FindNode(state.map, node.id);
+  if (known != nullptr && known->MayHave(node.directory)) return {};
+  return Fail(ErrorCode::kFormatMismatch,
+              fmt::format("the node at {} belongs to a separate cluster with the same ID, or runs "
+                          "on a data directory that was replaced; if its data is not needed, stop "
+                          "it, move that directory away and start it again",
+                          node.peer_address));
+}
+
 Result<bool> EnterApplicant(ClusterState& state, const Applicant& applicant,
                             const wire::NodeAddRequest& request) {
   const placement::ClusterNode& node = applicant.node;
   RETURN_IF_ERROR(CheckNodeVersion(state.map, applicant.identity.version_max, Escaped(node.name)));
+  if (applicant.identity.cluster_id) RETURN_IF_ERROR(CheckIsMember(state, node));
   ASSIGN_OR_RETURN(const bool put, PutOrReplace(state, node, request));
   if (applicant.identity.cluster_id) return put;
   ASSIGN_OR_RETURN(const bool replaced, cluster::ReplaceDirectory(state, node.id, node.directory));

@@ -30,8 +30,9 @@ std::vector<ConfigOption> NodeOptions() {
       {"node.cluster_id", Kind::kText, &Config::cluster_id,
        "ID of the node's cluster, 32 hexadecimal digits. If empty, the ID comes from the data "
        "directory, from the cluster that adds the node, or is generated for a new cluster. If set, "
-       "the node refuses a data directory of another cluster, and start_alone does not create a "
-       "cluster."},
+       "the node refuses a data directory of another cluster, start_alone does not create a "
+       "cluster, and `kvctl cluster init` waits until former peers have had seven seconds to "
+       "call."},
       {"node.id", Kind::kNumber, &Config::node_id,
        "Numeric ID of the node, unique in its cluster and never reused. The data directory records "
        "it, and the node refuses a directory with a different ID.",

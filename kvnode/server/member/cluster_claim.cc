@@ -60,11 +60,20 @@ void ClusterClaim::Note(const Member* member, std::string_view cluster_id) {
   }
 }
 
-void ClusterClaim::AwaitFirstCall(int64_t listening_since_ns) const {
-  const int64_t end_ns = listening_since_ns + kFirstCallWithinNanos;
+void ClusterClaim::BeginListening() {
+  listening_since_ns_ = clock_.MonotonicNanos();
+  is_listening_ = true;
+}
+
+Status ClusterClaim::AwaitFirstCall() const {
+  const int64_t end_ns = listening_since_ns_ + kFirstCallWithinNanos;
   while (!IsBeingCalled() && clock_.MonotonicNanos() < end_ns) {
+    if (!is_listening_) {
+      return Fail(ErrorCode::kUnavailable, "not creating a cluster, because the node is stopping");
+    }
     std::this_thread::sleep_for(kPollInterval);
   }
+  return {};
 }
 
 Status ClusterClaim::CheckMayFound() const {

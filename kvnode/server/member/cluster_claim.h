@@ -38,8 +38,11 @@ class ClusterClaim {
   // A node of a cluster that this node is not in has called. This may wait for the disk.
   void Note(const Member* member, std::string_view cluster_id);
 
-  // Sleeps until a peer calls, or would have called a node that has listened since that time.
-  void AwaitFirstCall(int64_t listening_since_ns) const;
+  // Peers can reach the node between these two calls.
+  void BeginListening();
+  void EndListening() { is_listening_ = false; }
+  // Sleeps until a peer has called, or has had time to. kUnavailable if the listening ends first.
+  Status AwaitFirstCall() const;
   // kUnavailable while the calls continue. They end if that cluster is being shut down.
   Status CheckMayFound() const;
   // kUnavailable, with advice for the operator.
@@ -55,6 +58,8 @@ class ClusterClaim {
   // Without another call, the current series of calls counts as ended at this time.
   std::atomic<int64_t> calls_end_at_ns_{std::numeric_limits<int64_t>::min()};
   std::atomic<int64_t> calls_began_at_ns_{0};
+  std::atomic<bool> is_listening_{false};
+  std::atomic<int64_t> listening_since_ns_{0};
 };
 
 }  // namespace metaring::server

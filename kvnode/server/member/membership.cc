@@ -21,7 +21,7 @@ constexpr std::chrono::seconds kHandOverWithin{2};
 
 Status Membership::Begin(const Self& self) {
   self_ = self;
-  listening_since_ns_ = parts_.clock.MonotonicNanos();
+  claim_.BeginListening();
   const NodeIdentity wanted{parts_.config.cluster_id, self.node.value()};
   ASSIGN_OR_RETURN(const auto found, FindIdentity(parts_.config.data_directory, wanted));
   if (found) {
@@ -48,7 +48,8 @@ Status Membership::Begin(const Self& self) {
   return {};
 }
 
-void Membership::HandOver() const {
+void Membership::HandOver() {
+  claim_.EndListening();
   if (Member* const member = Get()) {
     member->HandOver(std::chrono::steady_clock::now() + kHandOverWithin);
   }
@@ -85,7 +86,9 @@ Status Membership::Open(const NodeIdentity& identity, const std::optional<Cluste
 Result<std::string> Membership::Found(uint32_t ring_size, uint32_t version) {
   // A second cluster with the old ID could never be told from the first.
   if (!parts_.config.cluster_id.empty() && Get() == nullptr) {
-    claim_.AwaitFirstCall(listening_since_ns_);
+    LogInfo("cluster", "listening for former peers before creating cluster {}",
+            parts_.config.cluster_id);
+    RETURN_IF_ERROR(claim_.AwaitFirstCall());
   }
   const MutexLock lock(mutex_);
   if (owned_ != nullptr) {
@@ -103,10 +106,11 @@ Result<std::string> Membership::Found(uint32_t ring_size, uint32_t version) {
   node.address = self_.address;
   node.peer_address = self_.peer_address;
   node.rack = self_.rack;
-  node.directory = directory_;
+  // Not directory_: another founder with the same cluster ID may be entering that into its map.
+  node.directory = NewDirectoryNumber();
   ASSIGN_OR_RETURN(ClusterState state, cluster::FirstState(cluster_id, ring_size, node));
   state.map.version = version;
-  RETURN_IF_ERROR(Open({cluster_id, self_.node.value(), directory_}, state));
+  RETURN_IF_ERROR(Open({cluster_id, self_.node.value(), node.directory}, state));
   return cluster_id;
 }
 
@@ -119,9 +123,14 @@ Status Membership::Adopt(const ClusterState& state) {
                 fmt::format("node {} belongs to cluster {}, not {}{}", self_.node.value(), own,
                             Escaped(cluster_id), owned_ ? "" : "; check node.cluster_id"));
   }
-  if (owned_ != nullptr) return {};
-  RETURN_IF_ERROR(placement::ValidateMap(state.map));
   const placement::ClusterNode* const node = FindNode(state.map, self_.node);
+  if (owned_ != nullptr) {
+    if (node == nullptr || node->MayHave(owned_->identity().directory)) return {};
+    return Fail(
+        ErrorCode::kFormatMismatch,
+        fmt::format("node {} belongs to a separate cluster with the same ID", self_.node.value()));
+  }
+  RETURN_IF_ERROR(placement::ValidateMap(state.map));
   if (node == nullptr || node->name != self_.name) {
     return Fail(
         ErrorCode::kFormatMismatch,

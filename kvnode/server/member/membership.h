@@ -49,13 +49,14 @@ class Membership {
 
   // Opens what is there; or with node.start_alone makes a cluster; or waits.
   Status Begin(const Self& self);
-  // Before requests end: others lead from now on, if they can.
-  void HandOver() const;
+  // Call it before requests are drained. Other nodes take over as leaders if they can, and a Found
+  // that is waiting fails.
+  void HandOver();
   void Stop();
 
   // Null: it waits. What is returned is there until Stop.
   Member* Get() const { return member_.load(std::memory_order_acquire); }
-  // NodeIdentity::directory; while it waits: that it will have.
+  // NodeIdentity::directory. For a waiting node, the number that it will have if it is added.
   uint64_t directory() const;
   // kUnavailable: it waits.
   Result<Member*> Need() const;
@@ -79,10 +80,9 @@ class Membership {
       REQUIRES(mutex_);
 
   const Parts parts_;
-  const uint64_t directory_;  // of the data directory, should this process make it
+  const uint64_t directory_;  // the number of the data directory that Adopt creates
   Self self_;                 // constant after Begin
   ClusterClaim claim_;
-  int64_t listening_since_ns_ = 0;  // constant after Begin
 
   Mutex mutex_;  // held while the node becomes a member
   std::unique_ptr<Member> owned_ GUARDED_BY(mutex_);

@@ -20,8 +20,9 @@ class ClusterClaimTest : public ::testing::Test {
 
   // What cluster_init finds out on a node that has just started.
   std::future<Status> BeginInit() {
-    return std::async(std::launch::async, [this, since_ns = clock_.MonotonicNanos()] {
-      claim_.AwaitFirstCall(since_ns);
+    claim_.BeginListening();
+    return std::async(std::launch::async, [this]() -> Status {
+      RETURN_IF_ERROR(claim_.AwaitFirstCall());
       return claim_.CheckMayFound();
     });
   }
@@ -51,6 +52,13 @@ TEST_F(ClusterClaimTest, ACallFromAnotherClusterNeitherEndsTheWaitNorPreventsIni
   EXPECT_TRUE(IsWaiting(init));
   clock_.Advance(7'000'000'000);
   EXPECT_TRUE(init.get());
+}
+
+TEST_F(ClusterClaimTest, InitFailsIfTheNodeStopsBeforePeersHadTimeToCall) {
+  auto init = BeginInit();
+  EXPECT_TRUE(IsWaiting(init));
+  claim_.EndListening();
+  EXPECT_FALSE(init.get());
 }
 
 }  // namespace
