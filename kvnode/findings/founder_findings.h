@@ -29,6 +29,14 @@ inline std::string ClaimedText(ByteView own_cluster_id) {
          "; " + kClaimedAdvice;
 }
 
+// Why a node that already has this cluster's ID cannot be added.
+inline std::string SeparateClusterText(ByteView node_name) {
+  return Escaped(node_name) +
+         " belongs to a separate cluster with the same ID, or runs on a data directory that was "
+         "replaced; if its data is not needed, stop it, move that directory away and start it "
+         "again";
+}
+
 }  // namespace metaring::findings
 
 #endif  // METARING_KVNODE_FINDINGS_FOUNDER_FINDINGS_H_

@@ -81,6 +81,19 @@ class PresetClusterId(ClusterTest):
         founded.rename(data)
         self.assert_separate(first, second.start())
 
+    def test_only_one_of_two_clusters_adds_a_waiting_node(self):
+        *founders, waiting = (self.start_node(number) for number in (1, 2, 3))
+        for founder in founders:
+            self.init(founder)
+        for founder in founders:
+            self.assertIsNone(self.add(founder, founder))  # waits for a leader
+        with concurrent.futures.ThreadPoolExecutor(2) as threads:
+            refusals = list(threads.map(lambda founder: self.add(founder, waiting), founders))
+        self.assertEqual(refusals.count(None), 1)
+        winner = founders.pop(refusals.index(None))
+        self.assert_separate(founders[0], waiting)
+        self.assertIsNone(self.add(winner, waiting))
+
     def test_a_founder_is_not_the_node_that_another_cluster_met_while_it_waited(self):
         node = self.start_node(1)
         announced = self.directory_of(node)

@@ -15,6 +15,7 @@
 #include "kvnode/client/remote/remote_admin.h"
 #include "kvnode/client/wire/wire_admin.h"
 #include "kvnode/cluster/map_edit.h"
+#include "kvnode/findings/founder_findings.h"
 #include "kvnode/placement/node_changes.h"
 
 namespace metaring::server {
@@ -71,11 +72,7 @@ Result<bool> PutOrReplace(ClusterState& state, placement::ClusterNode node,
 Status CheckIsMember(const ClusterState& state, const placement::ClusterNode& node) {
   const placement::ClusterNode* const known = FindNode(state.map, node.id);
   if (known != nullptr && known->MayHave(node.directory)) return {};
-  return Fail(ErrorCode::kFormatMismatch,
-              fmt::format("the node at {} belongs to a separate cluster with the same ID, or runs "
-                          "on a data directory that was replaced; if its data is not needed, stop "
-                          "it, move that directory away and start it again",
-                          node.peer_address));
+  return Fail(ErrorCode::kFormatMismatch, findings::SeparateClusterText(node.name));
 }
 
 Result<bool> EnterApplicant(ClusterState& state, const Applicant& applicant,
@@ -89,12 +86,13 @@ Result<bool> EnterApplicant(ClusterState& state, const Applicant& applicant,
   return put || replaced;
 }
 
-// All at once: until the last one is told, the others keep connecting to it in vain.
-Status TellApplicants(const std::vector<Applicant>& applicants, const ClusterState& state,
-                      MapKeeper::TimePoint deadline) {
+// All at once: until the last one is told, the others keep connecting to it in vain. Members
+// are told too, because only they can see that their own map has another history.
+Status TellApplicants(const std::vector<Applicant>& applicants, NodeId self,
+                      const ClusterState& state, MapKeeper::TimePoint deadline) {
   std::vector<std::future<Status>> told;
   for (const Applicant& each : applicants) {
-    if (each.identity.cluster_id) continue;
+    if (each.identity.cluster_id && each.identity.node == self) continue;
     told.push_back(std::async(std::launch::async, [&each, &state, deadline] {
       return each.link->Adopt(each.identity.node, state, deadline);
     }));
@@ -143,7 +141,8 @@ Result<wire::NodeAddReply> AddNodes(Membership& membership, const wire::NodeAddR
   };
   RETURN_IF_ERROR(member->keeper().Change(edit, deadline));
   const auto view = member->map().Get();
-  RETURN_IF_ERROR(TellApplicants(applicants, view->state(), deadline));
+  const NodeId self(member->identity().node_id);
+  RETURN_IF_ERROR(TellApplicants(applicants, self, view->state(), deadline));
   // The admin's next command may go to another node.
   constexpr std::chrono::seconds kSpreadWithin{2};
   member->AwaitPeers(std::min(deadline, std::chrono::steady_clock::now() + kSpreadWithin));

@@ -3,6 +3,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "kvnode/base/logging.h"
@@ -16,6 +17,17 @@ namespace {
 using cluster::ClusterState;
 
 constexpr std::chrono::seconds kHandOverWithin{2};
+
+// Whether one of two valid maps can be a later version of the other. The first node is the founder.
+bool ShareHistory(const placement::ClusterMap& one, const placement::ClusterMap& other) {
+  if (one.nodes.empty() || other.nodes.empty()) return false;
+  if (one.nodes.front().id != other.nodes.front().id) return false;
+  if (one.epoch < other.epoch) return placement::ValidateChange(one, other).has_value();
+  if (one.epoch > other.epoch) return placement::ValidateChange(other, one).has_value();
+  return std::ranges::equal(one.nodes, other.nodes, [](const auto& left, const auto& right) {
+    return left.id == right.id && left.MayHave(right.directory);
+  });
+}
 
 }  // namespace
 
@@ -123,14 +135,12 @@ Status Membership::Adopt(const ClusterState& state) {
                 fmt::format("node {} belongs to cluster {}, not {}{}", self_.node.value(), own,
                             Escaped(cluster_id), owned_ ? "" : "; check node.cluster_id"));
   }
-  const placement::ClusterNode* const node = FindNode(state.map, self_.node);
-  if (owned_ != nullptr) {
-    if (node == nullptr || node->MayHave(owned_->identity().directory)) return {};
-    return Fail(
-        ErrorCode::kFormatMismatch,
-        fmt::format("node {} belongs to a separate cluster with the same ID", self_.node.value()));
-  }
   RETURN_IF_ERROR(placement::ValidateMap(state.map));
+  if (owned_ != nullptr) {
+    if (ShareHistory(owned_->map().Get()->map(), state.map)) return {};
+    return Fail(ErrorCode::kFormatMismatch, findings::SeparateClusterText(self_.name));
+  }
+  const placement::ClusterNode* const node = FindNode(state.map, self_.node);
   if (node == nullptr || node->name != self_.name) {
     return Fail(
         ErrorCode::kFormatMismatch,

@@ -65,8 +65,8 @@ class Membership {
   // kUnavailable: another cluster claims it. With `node.cluster_id`, a node that has just started
   // first waits some seconds for that cluster to call.
   Result<std::string> Found(uint32_t ring_size, uint32_t version = placement::kClusterVersionMax);
-  // As a node of that cluster. Again for one that it is in: nothing. kFormatMismatch: it is in
-  // another one, or the configuration says another, or the map does not have this node.
+  // Joins that cluster; does nothing if the node is already in it. kFormatMismatch: it is in
+  // another one, even with the same ID, or is configured for another, or the map lacks this node.
   Status Adopt(const cluster::ClusterState& state);
 
   // See ClusterClaim.
