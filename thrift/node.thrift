@@ -25,7 +25,7 @@ struct IdentifyReply {
   7: optional i64 lease_ms
   8: optional i64 clock_ms        // as in HeartbeatReply
   9: optional map<string, string> settings
-  10: optional i64 directory      // kv.NodeInfo.directory; of one that waits: that it will have
+  10: optional i64 directory      // kv.NodeInfo.directory; a waiting node gets it when added
   20: optional i32 cluster_version_max  // the highest that this node supports; absent: 1
 }
 
@@ -278,8 +278,9 @@ struct FetchMapReply {
   4: optional list<PendingDrop> pending_drops  // cluster version 3
 }
 
-// To a node that waits: it is a node of this cluster from now on. It has no map to hold the sender
-// against; that the certificate is a node's, of the same CA, is enough.
+// Makes a waiting node a member. It has no map to check the sender against, so it accepts any node
+// certificate of its CA. A member changes nothing, and replies FORMAT_MISMATCH if the map has
+// another history than its own.
 struct AdoptRequest {
   1: optional i64 node_id         // that is meant
   2: optional kv.ClusterMapReply cluster_map  // in which it is
