@@ -75,10 +75,12 @@ class _Decoder:
         return self.raw[self.at - length:self.at]
 
     def value(self, kind):
-        if kind in (2, 3):
+        if kind == 2:
+            return bool(self.take('>b'))
+        if kind == 3:
             return self.take('>b')
         if kind in (8, 10):
-            return self.take('>i' if kind == 8 else '>q')
+            return I32(self.take('>i')) if kind == 8 else I64(self.take('>q'))
         if kind == 11:
             return self.text()
         if kind == 12:

@@ -3,6 +3,7 @@
 must not be joined: they would acknowledge different histories as one."""
 
 import concurrent.futures
+import shutil
 
 from harness import ClusterTest, main, wait_until
 from kv_wire import I32, I64, UNAVAILABLE, Connection, Refused
@@ -12,6 +13,7 @@ CLUSTER_ID = '0123456789abcdef' * 2
 SAME_ID = 'separate cluster with the same ID'
 FORMAT_MISMATCH = 27
 DIRECTORY = 10  # of IdentifyReply
+EPOCH = 2  # of ClusterMapReply
 
 
 class PresetClusterId(ClusterTest):
@@ -55,9 +57,19 @@ class PresetClusterId(ClusterTest):
         self.assertEqual(refusal.code, FORMAT_MISMATCH)
         self.assertIn(SAME_ID, refusal.message)
 
-    def directory_of(self, node):
+    def call_as_peer(self, node, method, request):
         with Connection(node.node_address, node.context(node.name)) as peer:
-            return peer.call('identify', {4: I64(9)})[DIRECTORY]
+            return peer.call(method, request)
+
+    def directory_of(self, node):
+        return self.call_as_peer(node, 'identify', {4: I64(9)})[DIRECTORY]
+
+    def found(self, node):
+        """Returns the map of the new cluster, after one change."""
+        self.init(node)
+        self.assertIsNone(self.add(node, node))  # waits for a leader
+        self.call(node, 'keyspace_create', {1: {1: 'data'}})
+        return self.call(node, 'cluster_map', {})
 
     def test_a_node_of_a_separate_cluster_is_not_added(self):
         first, second = self.start_node(1), self.start_node(2)
@@ -93,6 +105,19 @@ class PresetClusterId(ClusterTest):
         winner = founders.pop(refusals.index(None))
         self.assert_separate(founders[0], waiting)
         self.assertIsNone(self.add(winner, waiting))
+
+    def test_a_member_refuses_the_map_of_another_founder_with_its_id_and_name(self):
+        node = self.start_node(1)
+        foreign = self.found(node)
+        node.stop()
+        shutil.rmtree(node.directory / 'data')
+        own = self.found(node.start())
+        for lead in (-1, 0, 1):
+            with self.subTest(lead=lead):
+                epoch = {EPOCH: I64(own[EPOCH] + lead)}
+                self.call_as_peer(node, 'adopt', {1: I64(1), 2: own | epoch})
+                with self.assertRaisesRegex(Refused, SAME_ID):
+                    self.call_as_peer(node, 'adopt', {1: I64(1), 2: foreign | epoch})
 
     def test_a_founder_is_not_the_node_that_another_cluster_met_while_it_waited(self):
         node = self.start_node(1)
