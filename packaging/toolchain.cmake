@@ -26,6 +26,12 @@ foreach(wait COND_CLOCKWAIT MUTEX_CLOCKLOCK RWLOCK_CLOCKLOCK)
   add_compile_definitions(_GLIBCXX_USE_PTHREAD_${wait}=1)
 endforeach()
 
+# Programs link libmetaring.a with Debian's GNU ld. The newer assembler that comes with GCC marks
+# `push symbol@GOTPCREL(%rip)` as relaxable, and ld 2.40 and 2.44 then turn it into a call.
+if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
+  add_compile_options(-Wa,-mrelax-relocations=no)
+endif()
+
 # Debian's cross compilers do not find lld.
 find_program(LLD ld.lld)
 if(LLD AND NOT CMAKE_CROSSCOMPILING)

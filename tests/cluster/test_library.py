@@ -7,6 +7,7 @@
 
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import tempfile
@@ -75,6 +76,14 @@ class InstalledLibrary(MountTest):
         needed = run('readelf', '-d', build / 'address_book_static')
         self.assertNotIn('libmetaring', needed)
         self.check(build / 'address_book_static')
+
+    def test_the_static_library_has_no_relocations_that_an_older_linker_may_corrupt(self):
+        """See packaging/toolchain.cmake. The example runs only a part of the library's code."""
+        stripped = self.directory / 'stripped.a'
+        run('objcopy', '--strip-debug', self.lib / 'libmetaring.a', stripped)
+        kinds = set(re.findall(r'\bR_\w+', run('readelf', '--relocs', '--wide', stripped)))
+        self.assertGreater(len(kinds), 3)
+        self.assertEqual([kind for kind in kinds if kind.endswith('GOTPCRELX')], [])
 
     def test_pkg_config_finds_it(self):
         environment = {**os.environ, 'PKG_CONFIG_PATH': str(self.lib / 'pkgconfig')}
