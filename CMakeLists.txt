@@ -39,6 +39,11 @@ find_package(PkgConfig REQUIRED)
 find_package(Boost CONFIG REQUIRED COMPONENTS context)
 find_package(GTest REQUIRED)
 find_package(spdlog REQUIRED)
+# Clang 22 rejects fmt 10's own format strings when it checks them at compile time. GCC still checks
+# all of ours.
+if(CMAKE_CXX_COMPILER_ID STREQUAL Clang AND fmt_VERSION_MAJOR EQUAL 10)
+  add_compile_definitions(FMT_CONSTEVAL=)
+endif()
 find_package(CLI11 REQUIRED)
 find_package(nlohmann_json REQUIRED)
 find_package(toml11 REQUIRED)
