@@ -12,6 +12,11 @@ add_library(metaring_asio INTERFACE)
 target_compile_definitions(metaring_asio
   INTERFACE ASIO_STANDALONE ASIO_NO_DEPRECATED ASIO_SEPARATE_COMPILATION
             ASIO_DISABLE_STD_ALIGNED_ALLOC)
+# A program that links libmetaring.a may have its own Asio, with other definitions. So this copy
+# gets private names: the namespace, and what Asio defines outside it.
+foreach(name asio asio_detail_posix_thread_function asio_signal_handler asio_handler_alloc_helpers)
+  target_compile_definitions(metaring_asio INTERFACE ${name}=metaring_${name})
+endforeach()
 if(METARING_SANITIZE MATCHES "thread")
   # ThreadSanitizer does not know fences; Asio's queues have a mutex, which it does.
   target_compile_definitions(metaring_asio INTERFACE ASIO_DISABLE_FENCED_BLOCK)
