@@ -21,6 +21,11 @@
 #include <tl/expected.hpp>
 #include <utility>
 
+// Such a program would link, and the library would then misread its arguments.
+#ifdef _GLIBCXX_DEBUG
+#error "_GLIBCXX_DEBUG changes the layout of libmetaring's types; use _GLIBCXX_ASSERTIONS instead"
+#endif
+
 namespace metaring {
 
 enum class ErrorCode : uint8_t {
