@@ -9,6 +9,7 @@
 #include <memory>
 #include <utility>
 
+#include "kvnode/base/per_thread.h"
 #include "records_types.h"
 #include "records_types.tcc"
 
@@ -71,9 +72,10 @@ struct Wire {
   Protocol protocol{memory, kStringBytesMax, kContainerMax};
 };
 
-// A protocol costs allocations to make, so that each thread keeps one.
+// Creating a protocol allocates memory, so each thread keeps one.
 std::unique_ptr<Wire>& ThreadWire() {
-  thread_local auto wire = std::make_unique<Wire>();
+  auto& wire = PerThread<std::unique_ptr<Wire>>();
+  if (wire == nullptr) wire = std::make_unique<Wire>();
   return wire;
 }
 
@@ -96,7 +98,7 @@ Status Read(ByteView raw, Record& record) {
   try {
     record.read(&wire->protocol);
   } catch (const std::exception&) {
-    wire = std::make_unique<Wire>();  // the old one stopped inside of a struct
+    wire.reset();  // it stopped inside a struct
     return Corrupt("invalid structure");
   }
   if (!wire->memory->AllRead()) return Corrupt("trailing bytes");

@@ -40,16 +40,17 @@ const char* PatternOf(Form form) {
   return form == Form::kJournal ? kJournalPattern : kTextPattern;
 }
 
-// Of the process, as stderr is.
+// It is never destroyed, because a program can use libmetaring while it exits. exit(3) flushes the
+// log file.
 Destination& TheDestination() {
-  static Destination destination = [] {
-    Destination made;
-    made.sinks->set_sinks({std::make_shared<spdlog::sinks::stderr_sink_mt>()});
-    made.logger->set_pattern(kTextPattern);
-    made.logger->flush_on(spdlog::level::warn);
+  static Destination* const kDestination = [] {
+    auto* const made = new Destination;
+    made->sinks->set_sinks({std::make_shared<spdlog::sinks::stderr_sink_mt>()});
+    made->logger->set_pattern(kTextPattern);
+    made->logger->flush_on(spdlog::level::warn);
     return made;
   }();
-  return destination;
+  return *kDestination;
 }
 
 spdlog::level::level_enum SpdlogLevel(LogLevel level) {

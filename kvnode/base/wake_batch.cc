@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "kvnode/base/check.h"
+#include "kvnode/base/per_thread.h"
 
 namespace metaring {
 namespace {
@@ -14,15 +15,15 @@ struct Owed {
   std::vector<std::function<void()>> releases;
   std::vector<std::function<void()>> wakes;
 };
-thread_local Owed owed;
 
 }  // namespace
 
 WakeBatch::WakeBatch() {
-  ++owed.depth;
+  ++PerThread<Owed>().depth;
 }
 
 WakeBatch::~WakeBatch() {
+  auto& owed = PerThread<Owed>();
   if (--owed.depth > 0) return;
   for (const auto& release : owed.releases) release();
   owed.releases.clear();
@@ -35,15 +36,17 @@ WakeBatch::~WakeBatch() {
 }
 
 bool WakeBatch::IsOpen() {
-  return owed.depth > 0;
+  return PerThread<Owed>().depth > 0;
 }
 
 void WakeBatch::AtEnd(std::function<void()> release) {
+  auto& owed = PerThread<Owed>();
   CHECK(owed.depth > 0);
   owed.releases.push_back(std::move(release));
 }
 
 void WakeBatch::Wake(std::function<void()> wake) {
+  auto& owed = PerThread<Owed>();
   if (owed.depth == 0) return wake();
   owed.wakes.push_back(std::move(wake));
 }

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "kvnode/base/check.h"
+#include "kvnode/base/per_thread.h"
 #include "kvnode/fiber/pool_core.h"
 
 namespace metaring::fiber {
@@ -16,13 +17,12 @@ struct ThreadState {
   int depth = 0;  // of RunHere
   std::deque<Fiber*> ready;
 };
-thread_local ThreadState thread_state;
 
 // Code on a fiber changes threads, so the address must be asked for anew each time: neither inlined
 // nor taken for a constant.
 [[gnu::noinline]] ThreadState& ThisThread() {
   asm volatile("" ::: "memory");
-  return thread_state;
+  return PerThread<ThreadState>();
 }
 
 // Runs it until it has ended or is parked.

@@ -7,6 +7,8 @@
 #include <algorithm>
 #include <limits>
 
+#include "kvnode/base/per_thread.h"
+
 namespace metaring::rpc {
 namespace {
 
@@ -15,7 +17,7 @@ using apache::thrift::TApplicationException;
 constexpr size_t kMessageTextMax = 512;
 
 std::unique_ptr<Wire>& ThreadWire() {
-  thread_local std::unique_ptr<Wire> wire;
+  auto& wire = PerThread<std::unique_ptr<Wire>>();
   if (wire == nullptr) {
     wire = std::make_unique<Wire>();
     wire->protocol.setRecurisionLimit(kNestingMax);

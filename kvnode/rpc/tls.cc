@@ -197,6 +197,9 @@ Result<std::shared_ptr<const TlsContext>> TlsContext::ForServer(const TlsOptions
 }
 
 Result<std::shared_ptr<const TlsContext>> TlsContext::ForClient(const TlsOptions& options) {
+  // OpenSSL would free its state at exit, while the program may still use a client. This has no
+  // effect if the program has initialized OpenSSL already.
+  OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
   return Load(options, TLS_client_method(), AcceptServer);
 }
 

@@ -12,7 +12,7 @@ import shutil
 import subprocess
 import tempfile
 
-from harness import ROOT, main, run
+from harness import ROOT, held_port, main, run
 from releases import DEBIAN_CXX
 from test_mount_cluster import MountTest  # pylint: disable=wrong-import-order
 
@@ -20,6 +20,38 @@ BUILD = pathlib.Path(os.environ.get('METARING_BUILD', ROOT / 'build/release'))
 EXAMPLE = ROOT / 'kvnode/client/examples'
 SHOWN = ['alice lives at 1 Main Street', 'bob lives at 2 Main Street', '2 added',
          '100 put at once']
+# Each Use runs after something that the library might have relied on was destroyed: the thread's
+# variables, static objects, or OpenSSL's state.
+LATE_CALLS = """
+#include <metaring/metaring.h>
+#include <cstdio>
+#include <cstdlib>
+#include <thread>
+const char* config;
+const char* dead_endpoint;
+void Use(const std::string& name) {
+  auto client = metaring::Client::Open({.config_file = config}).value();
+  auto volume = metaring::Volume::Open(client, "vol").value();
+  volume.Create("/" + name).value();
+  auto dead = metaring::Client::Open({.config_file = config, .endpoints = {dead_endpoint},
+                                      .deadline = std::chrono::milliseconds(200)}).value();
+  if (!dead.HealthCheck()) std::puts(name.c_str());
+}
+struct UseAtEnd {
+  const char* name;
+  ~UseAtEnd() { Use(name); }
+} global{"global"};
+int main(int, char** argv) {
+  config = argv[1];
+  dead_endpoint = argv[2];
+  Use("main");
+  std::thread([] {
+    thread_local UseAtEnd local{"thread_local"};
+    Use("thread");
+  }).join();
+  std::atexit([] { Use("atexit"); });
+}
+"""
 
 
 class InstalledLibrary(MountTest):
@@ -85,15 +117,40 @@ class InstalledLibrary(MountTest):
         self.assertGreater(len(kinds), 3)
         self.assertEqual([kind for kind in kinds if kind.endswith('GOTPCRELX')], [])
 
+    def test_the_static_library_shares_no_code_with_a_programs_own_asio(self):
+        symbols = run('nm', '--defined-only', '--extern-only', '--demangle', '-j',
+                      self.lib / 'libmetaring.a').splitlines()
+        of_asio = [name for name in symbols if 'asio' in name]
+        self.assertGreater(len(of_asio), 100)
+        self.assertEqual([name for name in of_asio if 'metaring' not in name][:10], [])
+
+    def compile(self, source, *options, status=0):
+        """Builds `program` with the flags of pkg-config, and returns the compiler's output."""
+        flags = run('pkg-config', f'--define-variable=prefix={self.prefix}', '--cflags', '--libs',
+                    'metaring', env={**os.environ, 'PKG_CONFIG_PATH': str(self.lib / 'pkgconfig')})
+        return run(DEBIAN_CXX, '-std=c++20', '-Wall', '-Wextra', '-Werror', *options, source,
+                   '-o', self.directory / 'program', *flags.split(), status=status)
+
     def test_pkg_config_finds_it(self):
-        environment = {**os.environ, 'PKG_CONFIG_PATH': str(self.lib / 'pkgconfig')}
-        flags = subprocess.run(
-            ['pkg-config', f'--define-variable=prefix={self.prefix}', '--cflags', '--libs',
-             'metaring'], env=environment, capture_output=True, text=True, check=True)
-        program = self.directory / 'address_book'
-        run(DEBIAN_CXX, '-std=c++20', '-Wall', '-Wextra', '-Werror', EXAMPLE / 'address_book.cc',
-            '-o', program, *flags.stdout.split())
-        self.check(program)
+        self.compile(EXAMPLE / 'address_book.cc')
+        self.check(self.directory / 'program')
+
+    def test_the_debug_mode_of_libstdcxx_is_refused(self):
+        self.assertIn('changes the layout',
+                      self.compile(EXAMPLE / 'address_book.cc', '-E', '-D_GLIBCXX_DEBUG', status=1))
+
+    def test_it_works_while_a_thread_or_the_program_exits(self):
+        source = self.directory / 'late_calls.cc'
+        source.write_text(LATE_CALLS)
+        self.compile(source)
+        # glibc overwrites freed memory, so that its use does not go unnoticed.
+        environment = {**os.environ, 'LD_LIBRARY_PATH': str(self.lib),
+                       'GLIBC_TUNABLES': 'glibc.malloc.perturb=165:glibc.malloc.tcache_count=0'}
+        names = ['main', 'thread', 'thread_local', 'atexit', 'global']
+        printed = run(self.directory / 'program', self.config, f'127.0.0.1:{held_port()}',
+                      env=environment)
+        self.assertEqual([line for line in printed.splitlines() if line in names], names)
+        self.assertCountEqual(os.listdir(self.mounted().path), [*names, 'by_the_mount'])
 
     def test_headers_show_nothing_of_ours(self):
         for header in self.prefix.rglob('metaring/*.h'):

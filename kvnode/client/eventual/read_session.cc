@@ -15,8 +15,8 @@ constexpr size_t kTokenHeadBytesMax = 20;
 constexpr uint64_t kTokenStampMax = std::numeric_limits<int64_t>::max() / 2;
 
 const state::Versions& VersionsOf(const state::Record& record) {
-  static const state::Versions none;
-  return record.versions ? *record.versions : none;
+  static const auto* const kNone = new state::Versions();  // also valid while the program exits
+  return record.versions ? *record.versions : *kNone;
 }
 
 bool Includes(const std::vector<state::Dot>& vector, const state::Dot& dot) {
