@@ -3,27 +3,33 @@
 // A thread-local object that can also be used while its thread or the process exits.
 //
 // Programs call libmetaring from atexit handlers, and from the destructors of their own static and
-// thread-local objects. A plain thread_local with a destructor may be destroyed by then.
+// thread-local objects. A plain thread_local with a destructor may be destroyed by then. Its first
+// use also takes the loader's lock, so an I/O thread would hang while a plugin's constructor waits
+// for it. A pthread key has neither problem.
 #ifndef METARING_KVNODE_BASE_PER_THREAD_H_
 #define METARING_KVNODE_BASE_PER_THREAD_H_
 
-#include <cxxabi.h>
+#include <pthread.h>
 
 #include <utility>
 
+#include "kvnode/base/check.h"
+
 namespace metaring {
 
-// The calling thread's one T. It is destroyed when the thread exits. A later call creates another,
-// which is destroyed too unless the destructors of thread-local objects have all run.
+// The key is never deleted, and the code of `destroy` is never unloaded.
+pthread_key_t CreateThreadKey(void (*destroy)(void*));
+
+// The calling thread's one T. It is destroyed when the thread exits, but not when the process does.
+// A call from another key's destructor may get a new one.
 template <typename T>
 T& PerThread() {
   static thread_local T* object = nullptr;
   if (object == nullptr) [[unlikely]] {
+    static const pthread_key_t kKey =
+        CreateThreadKey([](void* /*object*/) { delete std::exchange(object, nullptr); });
     object = new T();
-    // The address tells the C library which shared object must stay loaded for the destructor.
-    static char in_this_library = 0;
-    abi::__cxa_thread_atexit([](void* /*unused*/) { delete std::exchange(object, nullptr); },
-                             nullptr, &in_this_library);
+    CHECK(::pthread_setspecific(kKey, object) == 0);
   }
   return *object;
 }

@@ -226,7 +226,8 @@ Progress Stream::Write(ByteView data) {
 }
 
 void Stream::SayGoodbye() {
-  if (ssl_ != nullptr && error_.empty() && SSL_is_init_finished(ssl_.get()) == 1) {
+  if (ssl_ == nullptr) return;  // only TlsContext may initialize OpenSSL
+  if (error_.empty() && SSL_is_init_finished(ssl_.get()) == 1) {
     ERR_clear_error();
     SSL_shutdown(ssl_.get());
   }

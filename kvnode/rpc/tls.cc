@@ -198,7 +198,8 @@ Result<std::shared_ptr<const TlsContext>> TlsContext::ForServer(const TlsOptions
 
 Result<std::shared_ptr<const TlsContext>> TlsContext::ForClient(const TlsOptions& options) {
   // OpenSSL would free its state at exit, while the program may still use a client. This has no
-  // effect if the program has initialized OpenSSL already.
+  // effect if the program has initialized OpenSSL already. Doing it at load time instead would make
+  // the program's CRYPTO_set_mem_functions fail.
   OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
   return Load(options, TLS_client_method(), AcceptServer);
 }

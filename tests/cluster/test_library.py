@@ -10,6 +10,7 @@ import pathlib
 import re
 import shutil
 import subprocess
+import sys
 import tempfile
 
 from harness import ROOT, held_port, main, run
@@ -44,6 +45,9 @@ struct UseAtEnd {
 int main(int, char** argv) {
   config = argv[1];
   dead_endpoint = argv[2];
+  // The node refuses this client, which must not have initialized OpenSSL by then.
+  if (metaring::Client::Open({.endpoints = {argv[3]}, .insecure_plain_text = true,
+                              .deadline = std::chrono::milliseconds(200)})->HealthCheck()) return 1;
   Use("main");
   std::thread([] {
     thread_local UseAtEnd local{"thread_local"};
@@ -51,6 +55,25 @@ int main(int, char** argv) {
   }).join();
   std::atexit([] { Use("atexit"); });
 }
+"""
+PLUGIN = """
+#include <metaring/metaring.h>
+#include <cstdlib>
+extern "C" bool IsHealthy() {
+  auto client = metaring::Client::Open({.config_file = std::getenv("CONFIG")});
+  return client && client->HealthCheck();
+}
+extern const bool healthy_at_load = IsHealthy();
+"""
+# The loader holds its lock while the plugin's constructor runs. The thread exits after the unload.
+PLUGIN_HOST = """
+import _ctypes, concurrent.futures, ctypes, sys
+plugin = ctypes.CDLL(sys.argv[1])
+plugin.IsHealthy.restype = ctypes.c_bool
+print(ctypes.c_bool.in_dll(plugin, 'healthy_at_load').value)
+with concurrent.futures.ThreadPoolExecutor(1) as thread:
+    print(thread.submit(plugin.IsHealthy).result())
+    _ctypes.dlclose(plugin._handle)
 """
 
 
@@ -128,7 +151,7 @@ class InstalledLibrary(MountTest):
         """Builds `program` with the flags of pkg-config, and returns the compiler's output."""
         flags = run('pkg-config', f'--define-variable=prefix={self.prefix}', '--cflags', '--libs',
                     'metaring', env={**os.environ, 'PKG_CONFIG_PATH': str(self.lib / 'pkgconfig')})
-        return run(DEBIAN_CXX, '-std=c++20', '-Wall', '-Wextra', '-Werror', *options, source,
+        return run(DEBIAN_CXX, '-std=c++20', '-Wall', '-Wextra', '-Werror', source, *options,
                    '-o', self.directory / 'program', *flags.split(), status=status)
 
     def test_pkg_config_finds_it(self):
@@ -148,9 +171,18 @@ class InstalledLibrary(MountTest):
                        'GLIBC_TUNABLES': 'glibc.malloc.perturb=165:glibc.malloc.tcache_count=0'}
         names = ['main', 'thread', 'thread_local', 'atexit', 'global']
         printed = run(self.directory / 'program', self.config, f'127.0.0.1:{held_port()}',
-                      env=environment)
+                      self.kvnode.address, env=environment)
         self.assertEqual([line for line in printed.splitlines() if line in names], names)
         self.assertCountEqual(os.listdir(self.mounted().path), [*names, 'by_the_mount'])
+
+    def test_a_plugin_can_use_it_while_it_is_loaded_and_can_be_unloaded(self):
+        source = self.directory / 'plugin.cc'
+        source.write_text(PLUGIN)
+        self.compile(source, '-shared', '-fPIC', '-fno-gnu-unique')  # unique symbols would pin it
+        environment = {**os.environ, 'LD_LIBRARY_PATH': str(self.lib), 'CONFIG': str(self.config)}
+        printed = run(sys.executable, '-c', PLUGIN_HOST, self.directory / 'program',
+                      env=environment)
+        self.assertEqual(printed.split(), ['True', 'True'])
 
     def test_headers_show_nothing_of_ours(self):
         for header in self.prefix.rglob('metaring/*.h'):
