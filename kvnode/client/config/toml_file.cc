@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "kvnode/client/config/toml_file.h"
 
+#include <cxxabi.h>
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <future>
 #include <sstream>
 #include <string_view>
 #include <utility>
@@ -125,6 +127,35 @@ std::string DescribeSyntaxError(const toml::syntax_error& error) {
   return fmt::format("{}: invalid TOML: {}", line, reason);
 }
 
+// toml11 4 creates thread-local scanners as it needs them, and a program may open a client after
+// their destructors have run. Another thread then parses the file. That cannot be the rule, because
+// it would hang in a plugin's constructor; see base/per_thread.h.
+thread_local bool scanners_are_destroyed = false;
+
+// Thread-local destructors run in reverse order, so this one precedes those of all earlier parses.
+// The same text needs no new scanner, and then no new destructor.
+void WatchScanners(const std::string& parsed) {
+  thread_local uint64_t last_hash = 0;
+  const uint64_t hash = Xxh3(parsed);
+  if (std::exchange(last_hash, hash) == hash) return;
+  static char in_this_library = 0;
+  abi::__cxa_thread_atexit([](void* /*unused*/) { scanners_are_destroyed = true; }, nullptr,
+                           &in_this_library);
+}
+
+Result<toml::value> ParseToml(const std::string& file, const std::string& content) {
+  try {
+    std::istringstream in(content);
+    const auto parse = [&] { return toml::parse(in, file); };
+    return scanners_are_destroyed ? std::async(std::launch::async, parse).get() : parse();
+  } catch (const toml::syntax_error& error) {
+    return Fail(ErrorCode::kInvalidArgument, file + ":" + DescribeSyntaxError(error));
+  } catch (const std::exception& error) {  // toml11 gives up on it
+    return Fail(ErrorCode::kInvalidArgument,
+                fmt::format("{}: invalid TOML: {}", file, Reason(error.what())));
+  }
+}
+
 }  // namespace
 
 size_t LineOf(const toml::source_location& where) {
@@ -142,15 +173,9 @@ Result<toml::value> ReadTomlFile(const std::string& file) {
   }
   RETURN_IF_ERROR(CheckLines(file, content));
   RETURN_IF_ERROR(CheckStructure(file, content));
-  try {
-    std::istringstream in(std::move(content));
-    return toml::parse(in, file);
-  } catch (const toml::syntax_error& error) {
-    return Fail(ErrorCode::kInvalidArgument, file + ":" + DescribeSyntaxError(error));
-  } catch (const std::exception& error) {  // toml11 gives up on it
-    return Fail(ErrorCode::kInvalidArgument,
-                fmt::format("{}: invalid TOML: {}", file, Reason(error.what())));
-  }
+  Result<toml::value> parsed = ParseToml(file, content);
+  WatchScanners(content);
+  return parsed;
 }
 
 }  // namespace metaring::client
