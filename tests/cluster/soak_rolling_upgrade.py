@@ -68,6 +68,12 @@ class RollingUpgrade(ClusterTest):
                 self.assertIn('`kvctl cluster upgrade`',
                               self.nodes.kvctl('cluster', *command, status=1))
 
+    def assert_members_can_be_added_again(self):
+        """Scripts repeat `cluster add`, also while the nodes run different releases."""
+        for node in self.nodes.all:
+            self.nodes.kvctl('cluster', 'add', node.node_address)
+        self.assertEqual(len(self.nodes.status()['nodes']), len(self.nodes.all))
+
     def assert_nothing_lost(self):
         for worker in self.workers.values():
             worker.join()
@@ -110,6 +116,7 @@ class RollingUpgrade(ClusterTest):
         self.restart(1, KVNODE, kill=True)
         self.assert_new_features_are_refused()
         self.assert_supported_versions(new, new, old)
+        self.assert_members_can_be_added_again()
         if new > old:
             self.assertIn(f'node 3 supports only version {old}',
                           self.nodes.kvctl('cluster', 'upgrade', '--yes', status=1))
