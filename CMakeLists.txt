@@ -99,6 +99,7 @@ include_directories(${CMAKE_SOURCE_DIR})
 # that cannot follow this rule has SKIP_UNITY_BUILD_INCLUSION.
 
 include(packaging/optimization.cmake)
+include(packaging/precompile.cmake)
 
 # metaring_library(NAME SOURCES... DEPS targets...): the library of one folder.
 function(metaring_library name)
@@ -110,10 +111,7 @@ function(metaring_library name)
   endif()
   target_link_libraries(${name} PUBLIC ${ARG_DEPS})
   set_target_properties(${name} PROPERTIES UNITY_BUILD_BATCH_SIZE 28)
-  if(METARING_PRECOMPILE)
-    target_link_libraries(${name} PRIVATE fmt::fmt)
-    target_precompile_headers(${name} REUSE_FROM metaring_precompiled)
-  endif()
+  metaring_precompile(${name})
 endfunction()
 
 # metaring_binary(NAME [INSTALL] SOURCES... DEPS targets...): a program, in build/<preset>/bin. With
@@ -129,6 +127,7 @@ function(metaring_binary name)
     endif()
   endif()
   target_link_libraries(${name} PRIVATE ${ARG_DEPS} metaring_runtime)
+  metaring_precompile(${name})
 endfunction()
 
 # metaring_test(NAME [ONE_THREAD] SOURCES... DEPS targets... [LABEL unit|sim]): a googletest binary
@@ -149,6 +148,7 @@ function(metaring_test name)
     metaring_cold(${name})
   endif()
   target_link_libraries(${name} PRIVATE ${ARG_DEPS} GTest::gtest GTest::gtest_main metaring_runtime)
+  metaring_precompile(${name})
   add_test(NAME ${name} COMMAND ${name})
   set_tests_properties(${name} PROPERTIES LABELS ${ARG_LABEL} TIMEOUT 1200 PROCESSORS 2)
 endfunction()
@@ -174,6 +174,7 @@ add_subdirectory(tests)
 metaring_cold(fusefs kvnode kvctl metaring_http metaring_findings metaring_client_config
               metaring_ctl_store metaring_ctl_doctor metaring_ctl_cert metaring_ctl_dev posix_test)
 metaring_link_hot_first(fusefs kvnode kvctl)
+metaring_assign_precompiled_headers()
 
 # What no folder of sources has: the sample configuration. It is an example, not /etc/metaring's
 # own, so that installing again never overwrites what somebody has changed.

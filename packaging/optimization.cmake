@@ -22,19 +22,6 @@ if(memory_mib_per_core GREATER 3500 AND CMAKE_CXX_COMPILER_ID STREQUAL GNU)
   add_compile_options(--param=ggc-min-heapsize=2000000)
 endif()
 
-# All libraries can share one precompiled header. It is valid only for equal compiler flags, so it
-# suits no build with hot and cold code. It also hides missing includes.
-option(METARING_PRECOMPILE "Precompile the headers that most sources use" OFF)
-if(METARING_PRECOMPILE)
-  file(GENERATE OUTPUT ${CMAKE_BINARY_DIR}/precompiled.cc CONTENT "")
-  add_library(metaring_precompiled OBJECT ${CMAKE_BINARY_DIR}/precompiled.cc)
-  target_link_libraries(metaring_precompiled PRIVATE fmt::fmt)
-  target_precompile_headers(metaring_precompiled PRIVATE
-    <algorithm> <array> <atomic> <chrono> <condition_variable> <deque> <filesystem> <functional>
-    <map> <memory> <mutex> <optional> <set> <span> <string> <thread> <unordered_map>
-    <unordered_set> <variant> <vector> <fmt/format.h> <tl/expected.hpp>)
-endif()
-
 # metaring_cold(TARGET...)
 function(metaring_cold)
   if(NOT METARING_OPTIMIZED)
@@ -49,7 +36,8 @@ endfunction()
 # metaring_hot_sources(SOURCE...): exceptions within a cold target of the current folder.
 function(metaring_hot_sources)
   if(METARING_OPTIMIZED)
-    set_source_files_properties(${ARGN} PROPERTIES COMPILE_OPTIONS ${METARING_HOT_OPTIONS})
+    set_source_files_properties(${ARGN} PROPERTIES COMPILE_OPTIONS ${METARING_HOT_OPTIONS}
+                                SKIP_PRECOMPILE_HEADERS ON)
   endif()
 endfunction()
 

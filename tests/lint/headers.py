@@ -2,9 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # headers.py: every header compiles alone. A header that stands first in what the build compiles is
-# proven by that; in a unity build it is the one of the first source of each batch. The others get a
-# translation unit of their own, compiled with the flags of the build and through ccache, so that a
-# second run costs little, in other clones too.
+# proven by that, unless a precompiled header precedes it. Every other header gets a translation
+# unit of its own, which is compiled with the flags of the build and through ccache.
 """usage: headers.py [--changed] BUILD_DIRECTORY
 
 --changed: only headers that differ from the baseline commit (changes.py)"""
@@ -30,7 +29,7 @@ def compiled_sources(commands):
     """Paths from the root of the sources that are the first in what the build compiles."""
     for command in commands:
         path = tidy.members(pathlib.Path(command['directory'], command['file']).resolve())[0]
-        if path.is_relative_to(ROOT):
+        if path.is_relative_to(ROOT) and '-include' not in shlex.split(command['command']):
             yield path.relative_to(ROOT).as_posix()
 
 

@@ -109,6 +109,7 @@ foreach(folder watch strong txn state raft store log fs_session fs_writeback fs_
   target_link_libraries(metaring_planted_${folder} PRIVATE metaring_base metaring_wire_node
                         PkgConfig::LMDB)
   target_compile_definitions(metaring_planted_${folder} PRIVATE METARING_PLANTS)
+  metaring_precompile(metaring_planted_${folder})
   list(APPEND planted metaring_planted_${folder})
 endforeach()
 
@@ -117,3 +118,8 @@ metaring_test(plants_test
   DEPS ${planted} metaring_simulation
   LABEL sim)
 target_compile_definitions(plants_test PRIVATE METARING_PLANTS)
+
+# With the C library's allocator, a quarter of a simulation's time goes into malloc and free.
+foreach(program simulate sim_test thousand_nodes_test plants_test)
+  metaring_use_tcmalloc(${program})
+endforeach()

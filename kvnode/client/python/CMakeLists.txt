@@ -45,7 +45,15 @@ foreach(source ${sources})
     VERBATIM)
   list(APPEND copies ${package}/${source})
 endforeach()
-add_custom_target(python_client ALL DEPENDS ${stamp} ${copies})
+# The tests run Python with -B. Without bytecode, each process would compile the package again.
+set(bytecode ${CMAKE_CURRENT_BINARY_DIR}/bytecode.stamp)
+add_custom_command(
+  OUTPUT ${bytecode}
+  COMMAND ${Python3_EXECUTABLE} -m compileall -f -q ${package}
+  COMMAND ${CMAKE_COMMAND} -E touch ${bytecode}
+  DEPENDS ${stamp} ${copies}
+  VERBATIM)
+add_custom_target(python_client ALL DEPENDS ${bytecode})
 
 # Below the prefix: with /usr where Debian's interpreter looks. METADATA is where importlib.metadata
 # and dpkg's tools read the version and the dependencies.
