@@ -72,26 +72,42 @@ results=()
 
 heading() { printf '\n== %s (%s)\n' "$*" "$(date -u +%H:%M:%S)"; }
 
-run_ctest() {  # BUILD_PRESET TEST_PRESET JOBS
+build() {  # CONFIGURE_PRESET [BUILD_PRESET]
+  heading "build ${2:-$1}"
+  cmake --preset "$1" >/dev/null && cmake --build --preset "${2:-$1}" -j "$JOBS"
+}
+
+run_ctest() {  # CONFIGURE_PRESET TEST_PRESET JOBS
   local junit=$PWD/build/$1/$2.xml status=0
-  heading "build $1"
-  cmake --preset "$1" >/dev/null && cmake --build --preset "$1" -j "$JOBS" || return
-  heading tests
+  heading "tests $2"
   rm -f "$junit"
   ctest --preset "$2" -j "$3" --output-junit "$junit" || status=$?
   [[ ! -f $junit ]] || results+=("$junit")
   return "$status"
 }
 
+# Tests on mounts and nodes wait most of the time. So two of them run per processor, and the other
+# test programs are compiled meanwhile. Each of those tests counts twice (metaring_test).
+run_release() {
+  local log=build/release/background-build.log builder status=0
+  build release cluster || return
+  nice -n 19 cmake --build --preset release -j "$JOBS" &>"$log" &
+  builder=$!
+  run_ctest release cluster $((2 * JOBS)) || status=$?
+  heading "build the remaining tests (log: $log)"
+  wait "$builder" || { cat "$log"; return 1; }
+  run_ctest release non-cluster $((2 * JOBS)) || status=$?
+  return "$status"
+}
+
 run_part() {
   case $1 in
-    # Tests on mounts and nodes wait most of the time; the others count twice (metaring_test).
-    release) run_ctest release release $((2 * JOBS)) ;;
+    release) run_release ;;
     tidy) /usr/bin/python3 -B tests/lint/tidy.py -j "$JOBS" ;;
-    slow) run_ctest release full "$JOBS" ;;
+    slow) build release && run_ctest release full "$JOBS" ;;
     deep) "${DEEP[@]}" ;;
     # Its libraries displace a native one, so they are installed after the other parts have run.
-    arm64) packaging/deps.sh arm64 && run_ctest arm64 arm64 $((2 * JOBS)) ;;
+    arm64) packaging/deps.sh arm64 && build arm64 && run_ctest arm64 arm64 $((2 * JOBS)) ;;
   esac
 }
 

@@ -49,11 +49,11 @@ class Scripts(ClusterTest):
         self.calls = self.directory / 'calls'
         self.mountpoint = self.directory / 'mnt'
 
-    def script(self, name, *arguments, status=0, failing=''):
+    def script(self, name, *arguments, status=0, failing='', junit=JUNIT):
         self.calls.write_text('')
         environment = dict(os.environ, PATH=f'{self.programs}:{os.environ["PATH"]}',
                            CALLS=str(self.calls), MOUNTPOINT=str(self.mountpoint),
-                           FAILING=failing, METARING_JOBS='2', JUNIT=JUNIT, FUSEFS=FUSEFS,
+                           FAILING=failing, METARING_JOBS='2', JUNIT=junit, FUSEFS=FUSEFS,
                            TOOLCHAIN=str(self.tree / 'build/toolchain'))
         return run(self.tree / 'packaging' / name, *arguments, status=status, env=environment)
 
@@ -110,12 +110,24 @@ class Scripts(ClusterTest):
                              self.installed())
         self.assertFalse({'lintian', 'mmdebstrap'} & self.installed())
         self.assertEqual([line.partition(' --output')[0] for line in self.called('ctest')],
-                         ['unmounted ctest --preset release -j 4'])
+                         ['unmounted ctest --preset cluster -j 4',
+                          'unmounted ctest --preset non-cluster -j 4'])
+
+    def test_a_failed_background_build_fails_the_run(self):
+        said = self.script('test.sh', status=1, failing='cmake --build --preset release')
+        self.assertIn('failed: release\n', said)
+        self.assertEqual([line.split()[3] for line in self.called('ctest')], ['cluster'])
 
     def test_the_last_lines_name_what_was_not_checked(self):
-        self.assertEqual(self.script('test.sh').splitlines()[-2:],
+        self.assertEqual(self.script('test.sh').splitlines()[-3:],
                          ['NOT CHECKED, because skipped or out of time:',
-                          '  lint_tidy: out of time'])
+                          *2 * ['  lint_tidy: out of time']])  # once for each run of ctest
+
+    def test_the_last_lines_repeat_the_end_of_a_failed_test(self):
+        junit = JUNIT.replace('notrun', 'fail')
+        said = self.script('test.sh', status=1, failing='ctest --preset cluster', junit=junit)
+        self.assertEqual(said.splitlines()[-4:], ['FAILED: lint_tidy', '  ...', '  out of time',
+                                                  'test.sh: failed: release'])
 
     def test_parts_and_options_reach_the_deep_checks(self):
         self.assertIn('deep: fuzz sim --minutes 5\n',
@@ -124,12 +136,13 @@ class Scripts(ClusterTest):
         self.assertIn('usage:', self.script('test.sh', 'tidy', '--minutes', '5', status=2))
 
     def test_the_full_run_goes_on_after_a_failed_part(self):
-        said = self.script('test.sh', 'full', status=1, failing='ctest --preset release -j')
+        said = self.script('test.sh', 'full', status=1, failing='ctest --preset cluster -j')
         self.assertIn('tidy on the whole tree', said)
         self.assertIn('failed: release\n', said)
         self.assertIn('\ndeep:\n', said)
         self.assertLessEqual({'lintian', 'mmdebstrap', 'libclang-rt-22-dev'}, self.installed())
-        self.assertEqual([line.split()[3] for line in self.called('ctest')], ['release', 'full'])
+        self.assertEqual([line.split()[3] for line in self.called('ctest')],
+                         ['cluster', 'non-cluster', 'full'])
 
     def stand_in(self, name: str, text: str) -> None:
         (self.programs / name).write_text(text)

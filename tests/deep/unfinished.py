@@ -3,13 +3,15 @@
 #
 # ctest counts a test as passed even if it skipped most of its cases, and does not say why a test
 # was skipped. packaging/test.sh prints this program's output as its last lines.
-"""Lists the checks in ctest's JUnit files that were skipped or ran out of time."""
+"""Lists the checks in ctest's JUnit files that were skipped, ran out of time or failed."""
 
 import argparse
 import pathlib
 import xml.etree.ElementTree
 
 import output
+
+FAILURE_LINES = 30
 
 
 def unfinished(junit: str) -> list[str]:
@@ -22,13 +24,26 @@ def unfinished(junit: str) -> list[str]:
     return sorted(lines)
 
 
+def failures(junit: str) -> list[str]:
+    """The name of each failed test, and the end of its output."""
+    lines = []
+    for test in xml.etree.ElementTree.fromstring(junit).iter('testcase'):
+        if test.get('status') == 'fail':
+            tail = test.findtext('system-out', '').splitlines()[-FAILURE_LINES:]
+            lines += [f'FAILED: {test.get("name")}', *(f'  {line}' for line in tail)]
+    return lines
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument('files', nargs='+', type=pathlib.Path)
-    lines = [line for path in parser.parse_args().files
-             for line in unfinished(path.read_text(errors='replace'))]
+    reports = [path.read_text(errors='replace') for path in parser.parse_args().files]
+    lines = [line for report in reports for line in unfinished(report)]
     print('\n'.join(['NOT CHECKED, because skipped or out of time:', *lines]) if lines else
           'No ctest check was skipped.')
+    for report in reports:
+        for line in failures(report):
+            print(line)
 
 
 if __name__ == '__main__':
