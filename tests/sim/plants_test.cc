@@ -20,9 +20,17 @@ struct Bug {
   Plant plant;
   sim::LoadKind load = sim::LoadKind::kKeys;
   sim::Nodes nodes = sim::Nodes::kFixed;
+  uint64_t first_seed = 1;
 };
 void PrintTo(const Bug& bug, std::ostream* out) {
   *out << bug.name;
+}
+
+// Few seeds find this bug, so the search starts at one that did. If a change to the simulator makes
+// that seed miss, the search goes on through all others. Then note the seed that the test prints.
+Bug Rare(uint64_t first_seed, Bug bug) {
+  bug.first_seed = first_seed;
+  return bug;
 }
 
 class PlantTest : public testing::TestWithParam<Bug> {
@@ -33,37 +41,42 @@ class PlantTest : public testing::TestWithParam<Bug> {
 
 TEST_P(PlantTest, IsFound) {
   constexpr uint64_t kSeedsMax = 500;
-  for (uint64_t seed = 1; seed <= kSeedsMax; ++seed) {
-    const sim::Report report = sim::Simulate(seed, GetParam().load, GetParam().nodes);
+  const Bug& bug = GetParam();
+  for (uint64_t tried = 0; tried < kSeedsMax; ++tried) {
+    const uint64_t seed = (bug.first_seed - 1 + tried) % kSeedsMax + 1;
+    const sim::Report report = sim::Simulate(seed, bug.load, bug.nodes);
     if (report.failure.empty()) continue;
-    std::cout << GetParam().name << ": seed " << seed << ": " << report.failure << "\n";
+    std::cout << bug.name << ": seed " << seed << ": " << report.failure << "\n";
+    planted = Plant::kNone;
+    EXPECT_EQ(sim::Simulate(seed, bug.load, bug.nodes).failure, "") << "without the planted bug";
     return;
   }
   FAIL() << "no seed up to " << kSeedsMax << " finds it";
 }
 
-INSTANTIATE_TEST_SUITE_P(All, PlantTest,
-                         testing::Values(Bug{"AckBeforeSync", Plant::kAckBeforeSync},
-                                         Bug{"VoteNotSaved", Plant::kVoteNotSaved},
-                                         Bug{"ReadUnproven", Plant::kReadUnproven},
-                                         Bug{"ReadBeforeOwnTerm", Plant::kReadBeforeOwnTerm},
-                                         Bug{"SnapshotInTwoTxns", Plant::kSnapshotInTwoTxns},
-                                         Bug{"IndexInOtherTxn", Plant::kIndexInOtherTxn},
-                                         Bug{"CommittedTruncated", Plant::kCommittedTruncated},
-                                         Bug{"OutcomesLeftOut", Plant::kOutcomesLeftOut},
-                                         Bug{"LeaseCheckedTooEarly", Plant::kLeaseCheckedTooEarly},
-                                         Bug{"LeaseOfLaterEpoch", Plant::kLeaseOfLaterEpoch},
-                                         Bug{"OverlayDropped", Plant::kOverlayDropped},
-                                         Bug{"LiveFileRemoved", Plant::kLiveFileRemoved},
-                                         Bug{"ReturnBelieved", Plant::kReturnBelieved}),
-                         [](const auto& bug) { return std::string(bug.param.name); });
+INSTANTIATE_TEST_SUITE_P(
+    All, PlantTest,
+    testing::Values(Bug{"AckBeforeSync", Plant::kAckBeforeSync},
+                    Bug{"VoteNotSaved", Plant::kVoteNotSaved},
+                    Rare(19, {"ReadUnproven", Plant::kReadUnproven}),
+                    Bug{"ReadBeforeOwnTerm", Plant::kReadBeforeOwnTerm},
+                    Rare(115, {"SnapshotInTwoTxns", Plant::kSnapshotInTwoTxns}),
+                    Bug{"IndexInOtherTxn", Plant::kIndexInOtherTxn},
+                    Bug{"CommittedTruncated", Plant::kCommittedTruncated},
+                    Bug{"OutcomesLeftOut", Plant::kOutcomesLeftOut},
+                    Rare(59, {"LeaseCheckedTooEarly", Plant::kLeaseCheckedTooEarly}),
+                    Rare(251, {"LeaseOfLaterEpoch", Plant::kLeaseOfLaterEpoch}),
+                    Bug{"OverlayDropped", Plant::kOverlayDropped},
+                    Bug{"LiveFileRemoved", Plant::kLiveFileRemoved},
+                    Bug{"ReturnBelieved", Plant::kReturnBelieved}),
+    [](const auto& bug) { return std::string(bug.param.name); });
 
 constexpr auto kTransactions = sim::LoadKind::kTransactions;
 INSTANTIATE_TEST_SUITE_P(
     Transactions, PlantTest,
     testing::Values(Bug{"LatePrepareAccepted", Plant::kLatePrepareAccepted, kTransactions},
                     Bug{"OrphansKept", Plant::kOrphansKept, kTransactions},
-                    Bug{"CompareNotLocked", Plant::kCompareNotLocked, kTransactions},
+                    Rare(11, {"CompareNotLocked", Plant::kCompareNotLocked, kTransactions}),
                     Bug{"AnswerUndecided", Plant::kAnswerUndecided, kTransactions},
                     Bug{"SettledTwice", Plant::kSettledTwice, kTransactions}),
     [](const auto& bug) { return std::string(bug.param.name); });
@@ -93,8 +106,8 @@ INSTANTIATE_TEST_SUITE_P(
     [](const auto& bug) { return std::string(bug.param.name); });
 
 INSTANTIATE_TEST_SUITE_P(Files, PlantTest,
-                         testing::Values(Bug{"TermNotWaitedFor", Plant::kTermNotWaitedFor,
-                                             sim::LoadKind::kFiles}),
+                         testing::Values(Rare(119, {"TermNotWaitedFor", Plant::kTermNotWaitedFor,
+                                                    sim::LoadKind::kFiles})),
                          [](const auto& bug) { return std::string(bug.param.name); });
 
 Bug InLeases(const char* name, Plant plant) {
@@ -137,19 +150,20 @@ Bug InMounts(const char* name, Plant plant) {
   return {name, plant, sim::LoadKind::kMounts};
 }
 
-INSTANTIATE_TEST_SUITE_P(Mounts, PlantTest,
-                         testing::Values(InMounts("BatchUnfenced", Plant::kBatchUnfenced),
-                                         InMounts("ReplayUnchecked", Plant::kReplayUnchecked),
-                                         InMounts("ReleasedUnderFlush", Plant::kReleasedUnderFlush),
-                                         InMounts("GrantIgnored", Plant::kGrantIgnored),
-                                         InMounts("LateFlushDiscarded", Plant::kLateFlushDiscarded),
-                                         InMounts("LateFlushUnchecked", Plant::kLateFlushUnchecked),
-                                         InMounts("LossNotReported", Plant::kLossNotReported),
-                                         InMounts("LossNotRescued", Plant::kLossNotRescued),
-                                         InMounts("LostFileRenamed", Plant::kLostFileRenamed),
-                                         InMounts("PagesKept", Plant::kPagesKept),
-                                         InMounts("TermNotWaitedFor", Plant::kTermNotWaitedFor)),
-                         [](const auto& bug) { return std::string(bug.param.name); });
+INSTANTIATE_TEST_SUITE_P(
+    Mounts, PlantTest,
+    testing::Values(InMounts("BatchUnfenced", Plant::kBatchUnfenced),
+                    Rare(24, InMounts("ReplayUnchecked", Plant::kReplayUnchecked)),
+                    Rare(14, InMounts("ReleasedUnderFlush", Plant::kReleasedUnderFlush)),
+                    Rare(19, InMounts("GrantIgnored", Plant::kGrantIgnored)),
+                    InMounts("LateFlushDiscarded", Plant::kLateFlushDiscarded),
+                    Rare(151, InMounts("LateFlushUnchecked", Plant::kLateFlushUnchecked)),
+                    InMounts("LossNotReported", Plant::kLossNotReported),
+                    InMounts("LossNotRescued", Plant::kLossNotRescued),
+                    InMounts("LostFileRenamed", Plant::kLostFileRenamed),
+                    InMounts("PagesKept", Plant::kPagesKept),
+                    InMounts("TermNotWaitedFor", Plant::kTermNotWaitedFor)),
+    [](const auto& bug) { return std::string(bug.param.name); });
 
 }  // namespace
 
