@@ -27,6 +27,7 @@ FUSEFS = os.environ.get('METARING_FUSEFS', str(ROOT / 'build/release/bin/fusefs'
 COMMAND_SECONDS = 300
 READY_SECONDS = 120
 POLL_SECONDS = 0.02
+POLL_SECONDS_MAX = 0.2
 # Added to the options of every mount, as in METARING_MOUNT_OPTIONS=writeback.
 MOUNT_OPTIONS = os.environ.get('METARING_MOUNT_OPTIONS', '')
 IS_ROOT = os.geteuid() == 0
@@ -65,12 +66,15 @@ def run(*command, status=0, **options):
 
 
 def wait_until(condition, what):
-    """Polls; raises when it has not come true for READY_SECONDS."""
-    deadline = time.monotonic() + READY_SECONDS
+    """Polls `condition`, and raises if it is still false after READY_SECONDS.
+
+    Many conditions start kvctl, so the pauses grow to keep a long wait from using a whole core."""
+    start = time.monotonic()
     while not condition():
-        if time.monotonic() > deadline:
+        waited = time.monotonic() - start
+        if waited > READY_SECONDS:
             raise AssertionError(f'waited in vain until {what}')
-        time.sleep(POLL_SECONDS)
+        time.sleep(min(max(waited / 10, POLL_SECONDS), POLL_SECONDS_MAX))
 
 
 def run_unmount(*command, status=0):
