@@ -5,7 +5,7 @@
 # all changed sources of a target into one unit, and does not parse the bodies of templates that the
 # unit never instantiates. Either shortcut can cause a false finding, such as a name clash between
 # two sources. A unit with findings is therefore checked again the way tidy.py does it.
-"""Runs clang-tidy on the code that has changed since the baseline commit (changes.py)."""
+"""Runs clang-tidy on the code that has changed since TIDY_BASELINE (changes.py)."""
 
 import argparse
 import collections
@@ -105,8 +105,9 @@ def main() -> int:
     unit_of = {member.relative_to(tidy.ROOT).as_posix(): Unit(*unit)
                for unit in tidy.sources(build, []) for member in tidy.members(unit[0])}
     files = read_tree(tidy.ROOT)
-    changed = {file.path for file in changes.changed_code(tidy.ROOT, files)}
-    new = {file.path for file in changes.added(tidy.ROOT, files) or []}
+    baseline = changes.TIDY_BASELINE
+    changed = {file.path for file in changes.changed_code(tidy.ROOT, files, baseline=baseline)}
+    new = {file.path for file in changes.added(tidy.ROOT, files, baseline) or []}
     batches = batches_of(sources_to_check(changed, set(unit_of), files), unit_of, new)
 
     def check_in_time(batch: list[str]) -> str | None:
