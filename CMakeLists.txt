@@ -18,11 +18,11 @@ option(METARING_ANALYSIS_ONLY "Compile for the analysis alone: no code is genera
 
 find_program(CCACHE ccache)
 if(CCACHE)
-  # Precompiled headers need the two sloppiness flags, else ccache never hits; with the base
-  # directory one clone's objects serve the next.
+  # Precompiled headers need the sloppiness flags and PCH_EXTSUM (packaging/precompile.cmake).
+  # The base directory lets clones share their objects.
   set(CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_COMMAND} -E env
       CCACHE_SLOPPINESS=pch_defines,time_macros CCACHE_BASEDIR=${CMAKE_SOURCE_DIR}
-      CCACHE_NOHASHDIR=1 ${CCACHE})
+      CCACHE_NOHASHDIR=1 CCACHE_PCH_EXTSUM=1 ${CCACHE})
 endif()
 # A unity build includes sources by their whole paths, which __FILE__ would put into every object:
 # no other clone could use it.

@@ -24,6 +24,20 @@ function(metaring_precompiled_header name cold gtest)
     target_link_libraries(${name} PRIVATE GTest::gtest)
     target_precompile_headers(${name} PRIVATE <gtest/gtest.h>)
   endif()
+
+  # GCC writes different bytes each time it precompiles a header, so ccache would never find the
+  # objects of another clone. It hashes this list of the included files' checksums instead.
+  add_custom_target(${name}_sum)
+  if(CMAKE_CXX_COMPILER_ID STREQUAL GNU)
+    set(header ${CMAKE_BINARY_DIR}/CMakeFiles/${name}.dir/cmake_pch.hxx)
+    set(list_files [["$0" -std=c++23 -O2 -M -x c++ - <"$1" | sed -e 's/^-://' -e 's/\\$//']])
+    add_custom_command(OUTPUT ${header}.gch.sum
+      COMMAND bash -o pipefail -c "${list_files} | xargs sha256sum >\"$1.gch.sum\""
+              ${CMAKE_CXX_COMPILER} ${header}
+      DEPENDS ${name} ${header}.gch
+      VERBATIM)
+    target_sources(${name}_sum PRIVATE ${header}.gch.sum)
+  endif()
 endfunction()
 
 # A precompiled header is valid only for the flags that it was compiled with. So hot and cold
@@ -52,5 +66,6 @@ function(metaring_assign_precompiled_headers)
     # Programs would otherwise be compiled with -fPIE, unlike the header.
     target_compile_options(${target} PRIVATE -fPIC)
     target_precompile_headers(${target} REUSE_FROM ${header})
+    add_dependencies(${target} ${header}_sum)
   endforeach()
 endfunction()
