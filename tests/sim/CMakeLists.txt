@@ -3,6 +3,21 @@ metaring_library(metaring_sim
   SOURCES sim_content.cc sim_disk.cc
   DEPS metaring_base)
 
+# metaring_planted(FOLDER DEPENDENCY...): metaring_planted_FOLDER, a second compilation of that
+# folder's library in which bugs can be planted (kvnode/base/plant.h).
+function(metaring_planted folder)
+  set(name metaring_planted_${folder})
+  get_target_property(sources metaring_${folder} SOURCES)
+  get_target_property(directory metaring_${folder} SOURCE_DIR)
+  get_target_property(batch_size metaring_${folder} UNITY_BUILD_BATCH_SIZE)
+  list(TRANSFORM sources PREPEND ${directory}/)
+  add_library(${name} OBJECT ${sources})
+  set_target_properties(${name} PROPERTIES UNITY_BUILD_BATCH_SIZE ${batch_size})
+  target_link_libraries(${name} PRIVATE ${ARGN})
+  target_compile_definitions(${name} PRIVATE METARING_PLANTS)
+  metaring_precompile(${name})
+endfunction()
+
 add_subdirectory(eventual)
 
 metaring_library(metaring_linearizable
@@ -102,14 +117,7 @@ endif()
 set(planted)
 foreach(folder watch strong txn state raft store log fs_session fs_writeback fs_vfs controller
                lease)
-  get_target_property(sources metaring_${folder} SOURCES)
-  get_target_property(directory metaring_${folder} SOURCE_DIR)
-  list(TRANSFORM sources PREPEND ${directory}/)
-  add_library(metaring_planted_${folder} OBJECT ${sources})
-  target_link_libraries(metaring_planted_${folder} PRIVATE metaring_base metaring_wire_node
-                        PkgConfig::LMDB)
-  target_compile_definitions(metaring_planted_${folder} PRIVATE METARING_PLANTS)
-  metaring_precompile(metaring_planted_${folder})
+  metaring_planted(${folder} metaring_base metaring_wire_node PkgConfig::LMDB)
   list(APPEND planted metaring_planted_${folder})
 endforeach()
 
