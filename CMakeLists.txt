@@ -153,8 +153,8 @@ function(metaring_test name)
   set_tests_properties(${name} PROPERTIES LABELS ${ARG_LABEL} TIMEOUT 1200 PROCESSORS 2)
 endfunction()
 
-# For the daemons, where one thread frees what another one has allocated. With the C library's
-# allocator a replicated put costs an eighth more, and a mount faults its write buffers in anew.
+# For the simulator and the daemons. In a daemon, one thread frees what another has allocated. With
+# glibc's allocator a replicated put costs an eighth more, and a mount faults its buffers in anew.
 function(metaring_use_tcmalloc name)
   if(NOT METARING_SANITIZE AND NOT METARING_ANALYSIS_ONLY)
     find_library(TCMALLOC NAMES tcmalloc_minimal libtcmalloc_minimal.so.4 REQUIRED)

@@ -86,8 +86,8 @@ run_ctest() {  # CONFIGURE_PRESET TEST_PRESET JOBS
   return "$status"
 }
 
-# Tests on mounts and nodes wait most of the time. So two of them run per processor, and the other
-# test programs are compiled meanwhile. Each of those tests counts twice (metaring_test).
+# Cluster tests wait most of the time. So two of them run per processor, and the other test programs
+# are compiled meanwhile. A unit or simulation test takes two of ctest's jobs (metaring_test).
 run_release() {
   local log=build/release/background-build.log builder status=0
   build release cluster || return

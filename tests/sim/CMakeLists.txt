@@ -127,7 +127,7 @@ metaring_test(plants_test
   LABEL sim)
 target_compile_definitions(plants_test PRIVATE METARING_PLANTS)
 
-# With the C library's allocator, a quarter of a simulation's time goes into malloc and free.
+# With the C library's allocator, malloc and free lead a simulation's profile.
 foreach(program simulate sim_test thousand_nodes_test plants_test)
   metaring_use_tcmalloc(${program})
 endforeach()
