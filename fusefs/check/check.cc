@@ -55,6 +55,7 @@ Result<CheckReport> Look(const Context& ctx, const CheckOptions& options,
   report.records = survey.records;
   report.files = survey.files;
   report.bytes = survey.bytes;
+  report.unsettled = survey.unsettled;
   for (const auto& [ino, directory] : survey.directories) {
     report.directories += directory.has_header ? 1 : 0;
   }

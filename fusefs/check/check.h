@@ -51,6 +51,9 @@ struct CheckReport {
   uint64_t found = 0;
   uint64_t repaired = 0;
   std::vector<Finding> findings;  // the first kFindingsMax; all after a repair
+  // Counted beside directories, but not yet in the volume's counters. This is normal while clients
+  // write, so it is no finding. A crashed client leaves it behind, and a repair settles it.
+  Usage unsettled;
 
   bool clean() const { return found == 0; }
 };

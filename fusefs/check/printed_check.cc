@@ -16,7 +16,21 @@ namespace {
 
 constexpr int kReaders = 4;
 
-void Print(const CheckReport& report, const VolumeToCheck& checked) {
+void PrintUnsettled(const std::string& name, Usage unsettled, bool is_repaired) {
+  if (unsettled == Usage{}) return;
+  const std::string amount =
+      fmt::format("{:+} inodes and {:+} bytes", unsettled.inodes, unsettled.bytes);
+  if (is_repaired) {
+    fmt::print("{}: df and the volume's quota now count changes of {}\n", name, amount);
+  } else {
+    fmt::print(
+        "{}: df and the volume's quota do not count changes of {} yet; if no client is writing, "
+        "run the check with --repair\n",
+        name, amount);
+  }
+}
+
+void Print(const CheckReport& report, const VolumeToCheck& checked, bool has_repaired) {
   const std::string& name = checked.name;
   for (const Finding& finding : report.findings) {
     if (!finding.paths.empty()) fmt::print("{}: ", finding.paths);
@@ -27,6 +41,7 @@ void Print(const CheckReport& report, const VolumeToCheck& checked) {
   }
   fmt::print("{}: {} directories, {} files, {} bytes of content, {} records\n", name,
              report.directories, report.files, report.bytes, report.records);
+  PrintUnsettled(name, report.unsettled, has_repaired);
   if (report.clean()) {
     fmt::print("{} is clean\n", name);
   } else {
@@ -92,7 +107,7 @@ Result<CheckOutcome> CheckAndPrint(const VolumeToCheck& checked, const RepairOpt
     ++report.found;
     ++report.repaired;
   }
-  Print(report, checked);
+  Print(report, checked, repairs.repair);
   if (report.clean()) return CheckOutcome::kClean;
   return report.repaired == report.found ? CheckOutcome::kRepaired : CheckOutcome::kProblemsLeft;
 }

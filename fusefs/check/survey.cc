@@ -211,6 +211,7 @@ class Surveyor {
     const Usage usage = *what == keys::Used::kInodes ? Usage{.inodes = *number, .bytes = 0}
                                                      : Usage{.inodes = 0, .bytes = *number};
     survey_.counted += usage;
+    survey_.unsettled += usage;
     survey_.counting.insert(group_);
   }
 
@@ -389,6 +390,7 @@ void Merge(Survey part, Survey& all) {
   all.reclaims.merge(part.reclaims);
   all.counting.merge(part.counting);
   all.counted += part.counted;
+  all.unsettled += part.unsettled;
   all.records += part.records;
   all.files += part.files;
   all.bytes += part.bytes;

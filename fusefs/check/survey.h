@@ -100,6 +100,7 @@ struct Survey {
   std::set<std::pair<Ino, uint64_t>> reclaims;
   Usage counted;           // as the volume's counters say, and those beside directories
   std::set<Ino> counting;  // those directories
+  Usage unsettled;         // their part of `counted`
   std::map<Ino, QuotaFacts> quotas;
   uint64_t records = 0;
   uint64_t files = 0;

@@ -442,6 +442,22 @@ TEST_F(SharedCheckTest, AnInterruptedRepairHasPrintedTheNamesThatItRemoved) {
   EXPECT_FALSE(outcome);
 }
 
+TEST_F(SharedCheckTest, UsageThatACrashedClientLeftUnsettledIsReportedUntilARepair) {
+  const auto printed = [&](bool repair) {
+    testing::internal::CaptureStdout();
+    EXPECT_EQ(CheckAndPrint({{}, &fs_.kv(), "v", nullptr}, {.repair = repair}, fs_.clock()),
+              CheckOutcome::kClean);
+    return testing::internal::GetCapturedStdout();
+  };
+  ASSERT_TRUE(fs_.ctx().usage.Settle(fs_.kv()));
+  fs_.Write(fs_.MakeFile("late", directory_.inode.ino), 0, "12345");
+  fs_.MakeFile("later");
+
+  EXPECT_TRUE(printed(false).contains("do not count changes of +2 inodes and +5 bytes yet"));
+  EXPECT_TRUE(printed(true).contains("now count changes of +2 inodes and +5 bytes"));
+  EXPECT_FALSE(printed(false).contains("count changes"));
+}
+
 TEST_F(SharedCheckTest, ADamagedFileThatKeepsGrowingIsNotCalledRepaired) {
   ASSERT_TRUE(fs_.kv().Delete(keys::Block(big_.inode.ino, big_.inode.generation, 0)));
   struct AppendingKv : client::PassingKv {
