@@ -30,6 +30,7 @@ metaring_library(metaring_ctl_store
           cluster/resolve.cc cluster/verify.cc
           security/grant.cc files/fs_values.cc data/salvage.cc
           backup/increment.cc backup/snapshot.cc backup/snapshot_files.cc files/quota.cc
+          copy/copied_usage.cc
   DEPS metaring_fs_check metaring_fs_locks metaring_client_config
        metaring_ctl metaring_findings metaring_fs_path metaring_client metaring_placement
        metaring_base CLI11::CLI11 nlohmann_json::nlohmann_json PkgConfig::ZSTD)

@@ -286,6 +286,44 @@ class Volumes(BackupTest):
             self.assertEqual(picture(copy.path / 'quiet'), seen)
         run(FUSEFS, 'check', '-o', 'volume=restored', f'embedded:{directory}')
 
+    def test_a_copy_counts_the_usage_that_a_client_had_not_settled(self):
+        def unsettle(amount):
+            """Moves bytes from the volume's counter back to that of its root directory."""
+            self.keyspace('home').transact(
+                Transaction().add('/~/0/s', -amount).add('/1/0/us', amount))
+
+        def used(name, *options):
+            return self.kvctl_json('volume', 'show', name, *options)['bytes_used']
+
+        self.kvctl('volume', 'create', 'home')
+        with metaring.Client(config=str(self.dev / 'kvctl.toml'), timeout=120) as client:
+            client.volume('home').write_bytes('/file', bytes(1000))
+        wait_until(lambda: used('home') == 1000, 'the node has settled the usage')
+        self.kvctl('snapshot', 'create', 'home', 'settled')
+        unsettle(700)
+        self.kvctl('snapshot', 'create', 'home', 'unsettled')
+        self.assertEqual(used('home'), 300)
+
+        base, increment = self.directory / 'base', self.directory / 'increment'
+        embedded = ('-e', f'embedded:{self.directory / "store"}')
+        self.kvctl('backup', '--volume', 'home', self.file)
+        self.kvctl('backup', '--volume', 'home', '--snapshot', 'settled', base)
+        self.kvctl('backup', '--volume', 'home', '--snapshot', 'unsettled', '--since', 'settled',
+                   increment)
+        self.kvctl('restore', self.file, '--volume', 'restored')
+        self.kvctl('restore', self.file, '--volume', 'restored', *embedded)
+        self.kvctl('restore', base, increment, '--volume', 'chained')
+        self.kvctl('volume', 'copy', 'home', 'copied')
+        self.assertEqual([used('restored'), used('restored', *embedded), used('chained'),
+                          used('copied')], [1000] * 4)
+
+    def test_a_keyspace_that_is_no_volume_keeps_a_key_like_a_usage_counter(self):
+        self.kvctl('keyspace', 'create', 'plain')
+        self.keyspace('plain').transact(Transaction().add('/1/0/us', 700))
+        self.kvctl('backup', '--keyspace', 'plain', self.file)
+        self.kvctl('restore', self.file, '--keyspace', 'restored')
+        self.assertEqual(self.content('restored'), self.content('plain'))
+
 
 class Directory(Kvctl, ClusterTest):
     def test_a_volume_of_a_directory(self):

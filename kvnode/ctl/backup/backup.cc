@@ -7,7 +7,6 @@
 #include <algorithm>
 #include <atomic>
 #include <chrono>
-#include <cstdio>
 #include <filesystem>
 #include <memory>
 #include <nlohmann/json.hpp>
@@ -17,7 +16,9 @@
 #include "kvnode/ctl/backup/backup_file.h"
 #include "kvnode/ctl/backup/backup_source.h"
 #include "kvnode/ctl/backup/increment.h"
+#include "kvnode/ctl/backup/progress_line.h"
 #include "kvnode/ctl/backup/snapshot.h"
+#include "kvnode/ctl/copy/copied_usage.h"
 #include "kvnode/ctl/copy/eventual_sink.h"
 #include "kvnode/ctl/copy/part_reader.h"
 #include "kvnode/ctl/copy/record_sink.h"
@@ -44,32 +45,6 @@ struct BackupArguments {
 
   const std::string& name() const { return volume.empty() ? keyspace : volume; }
   std::chrono::seconds idle() const { return std::chrono::seconds(resumable_seconds); }
-};
-
-// What is under way, on one line of a terminal. One caller.
-class ProgressLine {
- public:
-  ProgressLine() = default;
-  ~ProgressLine() {
-    if (is_terminal_) (void)std::fputs("\r\033[K", stderr);
-  }
-  ProgressLine(const ProgressLine&) = delete;
-  ProgressLine& operator=(const ProgressLine&) = delete;
-
-  void Show(uint64_t records, uint64_t bytes) const {
-    if (!is_terminal_) return;
-    const auto took = std::chrono::steady_clock::now() - began_;
-    const double seconds = std::chrono::duration<double>(took).count();
-    (void)std::fputs(fmt::format("\r{} records, {:.1f} MB, {:.0f} records/s\033[K", records,
-                                 static_cast<double>(bytes) / 1e6,
-                                 static_cast<double>(records) / std::max(seconds, 0.1))
-                         .c_str(),
-                     stderr);
-  }
-
- private:
-  const bool is_terminal_ = ::isatty(STDERR_FILENO) == 1;
-  const std::chrono::steady_clock::time_point began_ = std::chrono::steady_clock::now();
 };
 
 Status PrintSummary(const BackupArguments& args, const char* what, uint64_t records,
@@ -381,6 +356,7 @@ struct Filling {
   Store& store;
   const UnfinishedKeyspace& unfinished;
   const BackupArguments& args;
+  CopiedUsage& usage;
 
   Result<int> Run() const {
     ASSIGN_OR_RETURN(const client::OpenedKeyspace target, store.OpenEncoded(args.name()));
@@ -402,12 +378,15 @@ struct Filling {
   TakeItems Checked(TakeItems take) const {
     return [this, take = std::move(take)](BackupContent content) -> Status {
       if (!content.items.empty() || !content.versions.empty()) RETURN_IF_ERROR(unfinished.Check());
+      for (const client::ScanItem& item : content.items) usage.Note(item.key);
+      for (const client::KeyVersion& version : content.versions) usage.Note(version.key);
       return take(std::move(content));
     };
   }
 
   Result<int> Finish(Copied copied) const {
     RETURN_IF_ERROR(unfinished.Finish());
+    usage.Settle(store, args.name());
     RETURN_IF_ERROR(PrintSummary(args, "restored", copied.records, copied.bytes));
     return kExitOk;
   }
@@ -509,7 +488,8 @@ Result<int> Restore(Store& store, const BackupArguments& args) {
   ASSIGN_OR_RETURN(const client::KeyspaceInfo target, PrepareTarget(store, args, chain));
   const UnfinishedKeyspace unfinished(store, target);
   BackupSource source(std::move(reader));
-  Result<int> filled = Filling{source, chain, store, unfinished, args}.Run();
+  CopiedUsage usage;
+  Result<int> filled = Filling{source, chain, store, unfinished, args, usage}.Run();
   if (filled && *filled < kExitSignalled) return filled;  // the keyspace is finished
   // A damaged stream leaves nothing behind. After other failures, the restore can be resumed.
   if (!filled && filled.error().code == ErrorCode::kCorrupt && is_streamed && !args.resumes) {

@@ -13,6 +13,7 @@
 #include "fusefs/ops/sessions.h"
 #include "kvnode/base/utf8.h"
 #include "kvnode/client/remote/remote_admin.h"
+#include "kvnode/ctl/copy/copied_usage.h"
 #include "kvnode/ctl/copy/part_reader.h"
 #include "kvnode/ctl/copy/record_sink.h"
 #include "kvnode/ctl/copy/unfinished_keyspace.h"
@@ -197,7 +198,11 @@ Result<Copied> CopyInstant(Instant& source, Store& to, const std::string& name,
   RETURN_IF_ERROR(unfinished.Check());
   ASSIGN_OR_RETURN(const uint32_t ring_size, to.RingSize());
   RecordSink sink(target, ring_size, Sink::kEmpty);
-  const auto take = [&](PartPage page) { return sink.Add(std::move(page.items)); };
+  CopiedUsage usage;
+  const auto take = [&](PartPage page) {
+    for (const client::ScanItem& item : page.items) usage.Note(item.key);
+    return sink.Add(std::move(page.items));
+  };
   ASSIGN_OR_RETURN(const int exit_status,
                    ReadParts(source, FromTheBeginning(source), idle, take, [] {}));
   if (exit_status != kExitOk) {
@@ -206,6 +211,7 @@ Result<Copied> CopyInstant(Instant& source, Store& to, const std::string& name,
   }
   RETURN_IF_ERROR(sink.End());
   RETURN_IF_ERROR(unfinished.Finish());
+  usage.Settle(to, name);
   return sink.copied();
 }
 
