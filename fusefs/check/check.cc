@@ -56,6 +56,7 @@ Result<CheckReport> Look(const Context& ctx, const CheckOptions& options,
   report.files = survey.files;
   report.bytes = survey.bytes;
   report.unsettled = survey.unsettled;
+  report.removed = survey.removed;
   for (const auto& [ino, directory] : survey.directories) {
     report.directories += directory.has_header ? 1 : 0;
   }

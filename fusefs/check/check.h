@@ -54,6 +54,7 @@ struct CheckReport {
   // Counted beside directories, but not yet in the volume's counters. This is normal while clients
   // write, so it is no finding. A crashed client leaves it behind, and a repair settles it.
   Usage unsettled;
+  Usage removed;  // the part of `files` and `bytes` that has no name and waits for a sweep
 
   bool clean() const { return found == 0; }
 };

@@ -41,6 +41,12 @@ void Print(const CheckReport& report, const VolumeToCheck& checked, bool has_rep
   }
   fmt::print("{}: {} directories, {} files, {} bytes of content, {} records\n", name,
              report.directories, report.files, report.bytes, report.records);
+  if (report.removed.inodes > 0) {
+    fmt::print(
+        "{}: this includes {} removed files with {} bytes, which a mount deletes when they can no "
+        "longer be open\n",
+        name, report.removed.inodes, report.removed.bytes);
+  }
   PrintUnsettled(name, report.unsettled, has_repaired);
   if (report.clean()) {
     fmt::print("{} is clean\n", name);

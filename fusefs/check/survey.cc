@@ -250,6 +250,7 @@ class Surveyor {
     if (!inode.is_uncharged) TakeTags(inode.quotas, inode.bytes_allocated);
     ++survey_.files;
     survey_.bytes += static_cast<uint64_t>(inode.bytes_allocated);
+    if (inode.nlink == 0) survey_.removed += {1, inode.bytes_allocated};
     if (inode.small_content) {
       if (inode.bytes_allocated == 0 && !inode.has_large_xattrs) return true;
       Beside& beside = beside_[inode.ino];
@@ -394,6 +395,7 @@ void Merge(Survey part, Survey& all) {
   all.records += part.records;
   all.files += part.files;
   all.bytes += part.bytes;
+  all.removed += part.removed;
 }
 
 // Hands out the parts, and gathers what is found in them. Thread-safe.

@@ -105,6 +105,7 @@ struct Survey {
   uint64_t records = 0;
   uint64_t files = 0;
   uint64_t bytes = 0;
+  Usage removed;  // of those, the orphans
 };
 
 // kIo, or kCorrupt when the store itself does not scan. `progress` is called by one thread at a

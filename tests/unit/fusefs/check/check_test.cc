@@ -487,7 +487,9 @@ TEST_F(SharedCheckTest, WhatOthersMayHaveOpenIsNotSwept) {
   unlink.name = "small";
   unlink.if_last = IfLast::kOrphan;
   ASSERT_TRUE(Unlink(fs_.ctx(), unlink));
-  EXPECT_TRUE(Repair(fs_.kv()).clean());
+  const CheckReport report = Repair(fs_.kv());
+  EXPECT_TRUE(report.clean());
+  EXPECT_EQ(report.removed, (Usage{1, small_.inode.bytes_allocated}));
   EXPECT_EQ(fs_.CountKeys(keys::LeftoverPrefix(kRootIno)), 1u);
 }
 
