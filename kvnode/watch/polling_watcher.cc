@@ -148,6 +148,7 @@ class PollingWatcher final : public Watcher {
   void Place(const Sent& probe);
   void Unplace(Peer peer, const std::vector<SlotId>& slots, std::optional<Peer> named);
   Status CheckPatience();
+  bool AwaitsLeader() const { return options_.awaits_leaders && !advanced_ && !searches_.empty(); }
 
   const std::unique_ptr<PollLink> link_;
   const PollingOptions options_;
@@ -158,6 +159,7 @@ class PollingWatcher final : public Watcher {
   bool starting_;
   bool knows_origin_;
   bool heard_all_ = false;
+  bool advanced_ = false;  // Next has returned progress
   std::optional<Error> failed_;
   std::string last_failure_;
   uint64_t polls_ = 0;  // the number of the last one
@@ -403,10 +405,12 @@ Result<Batch> PollingWatcher::Next(std::chrono::milliseconds wait) {
   while (status && batch.progress.empty()) {
     const TimePoint probe_at = SendProbes();
     SendLongPolls();
-    status = Receive(std::min(end, probe_at), batch);
+    const TimePoint until = AwaitsLeader() ? fiber::Now() + kProbePauseMax : end;
+    status = Receive(std::min(until, probe_at), batch);
     if (status && batch.progress.empty()) RETURN_IF_ERROR(CheckPatience());
-    if (fiber::Now() >= end) break;
+    if (fiber::Now() >= end && !AwaitsLeader()) break;
   }
+  advanced_ = advanced_ || !batch.progress.empty();
   if (status && filter_.decoded) status = DecodeBatch(batch);
   if (status) return batch;
   failed_ = status.error();

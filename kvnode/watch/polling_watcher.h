@@ -52,6 +52,10 @@ struct PollingOptions {
   std::chrono::milliseconds patience{30'000};   // for a slot to have a leader
   std::chrono::milliseconds poll_wait{10'000};  // of each long poll
   size_t batch_bytes = 4 << 20;                 // shared by the pages of all nodes
+  // For a watcher that serves a single request, which may be shorter than `patience`. Until some
+  // slot has advanced, Next does not return an empty batch while a slot has no leader: it outlasts
+  // its `wait`, and ends with that leader's answer or with kUnavailable.
+  bool awaits_leaders = false;
 };
 
 // As OpenWatcher.

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Watches while nodes die, slots move and the cluster is recovered."""
 
+import contextlib
 import shutil
 import time
 
@@ -69,6 +70,33 @@ class WatchFaults(LifecycleTest):
         for events in (steady.events, earlier + resumed.events, relayed):
             self.assertEqual(sum(each['key'].startswith('counter') for each in events), writer.done)
         self.kvctl('cluster', 'verify')
+
+    def test_python_does_not_take_an_outage_for_no_changes(self):
+        self.start_cluster(3, ring_size=4)
+        self.fill(0)
+        self.cluster.await_whole()
+        options = {**self.client.connection_options(), 'timeout': 4}
+        with metaring.Client(**options) as client:
+            watcher = client.watch('ks')
+            self.node(1).kill()
+            self.node(2).kill()
+
+            def fails(seconds):
+                try:
+                    self.assertEqual(watcher.poll(seconds), [])
+                except (metaring.Unavailable, metaring.DeadlineExceeded):
+                    return True
+                return False
+            wait_until(lambda: fails(0), 'the watcher reports the outage')
+            self.assertTrue(fails(1))
+            self.node(1).start()
+            self.put('k', b'v')
+
+            def has_event():
+                with contextlib.suppress(metaring.Unavailable, metaring.DeadlineExceeded):
+                    return [event.key for event in watcher.poll(1)] == [b'k']
+                return False
+            wait_until(has_event, 'the watcher continues')
 
     def test_a_forced_recovery_invalidates_cursors(self):
         self.start_cluster(3, ring_size=4)

@@ -151,6 +151,8 @@ watch::OpenWatcher WatchersOf(RemoteCluster& cluster, KeyspaceInfo keyspace, siz
     options.id = (uint64_t{device()} << 32) | device() | 1;
     options.patience = cluster.deadline();
     options.batch_bytes = batch_bytes;
+    // A node opens a new watcher for each request that it relays.
+    options.awaits_leaders = cluster.nodes().own_node().has_value();
     return watch::OpenPollingWatcher(std::make_unique<RemotePollLink>(cluster, info), options,
                                      filter, std::move(cursor));
   };

@@ -194,6 +194,39 @@ TEST_F(PollingWatcherTest, ASlotWithoutALeaderIsReportedAndHoldsUpNoOther) {
   EXPECT_EQ(TakeKeys(*stream), "late");
 }
 
+TEST_F(PollingWatcherTest, AShortRelayDoesNotTakeASlotWithoutALeaderForUnchanged) {
+  const std::string cursor = FormatCursor(Open()->cursor());
+  options_.awaits_leaders = true;
+  options_.patience = std::chrono::milliseconds(50);
+  EXPECT_TRUE(Open(cursor)->Fill(kNoWait));
+  nodes_.leaderless = SlotId(2);
+  const Status filled = Open(cursor)->Fill(kNoWait);
+  ASSERT_FALSE(filled);
+  EXPECT_EQ(filled.error().code, ErrorCode::kUnavailable);
+}
+
+TEST_F(PollingWatcherTest, AShortRelayOutlastsAnElection) {
+  const std::string cursor = FormatCursor(Open()->cursor());
+  options_.awaits_leaders = true;
+  nodes_.leaderless = SlotId(2);
+  nodes_.Append(2, {"late"});
+  nodes_.tamper = [this, failures = 0](const PollReply& reply) mutable {
+    if (!reply.moves.empty() && ++failures == 6) nodes_.leaderless.reset();
+  };
+  auto stream = Open(cursor);
+  EXPECT_EQ(TakeKeys(*stream), "late");
+}
+
+TEST_F(PollingWatcherTest, ARelayThatHasAdvancedDoesNotWaitForALeader) {
+  const std::string cursor = FormatCursor(Open()->cursor());
+  options_.awaits_leaders = true;
+  nodes_.leaderless = SlotId(2);
+  nodes_.Append(3, {"early"});
+  auto stream = Open(cursor);
+  EXPECT_EQ(TakeKeys(*stream), "early");
+  EXPECT_TRUE(stream->Fill(kNoWait));
+}
+
 TEST_F(PollingWatcherTest, AReplyThatDoesNotFitTheRequestEndsTheWatch) {
   const std::string cursor = FormatCursor(Open()->cursor());
   nodes_.Append(0, {"a"});
