@@ -66,14 +66,18 @@ extern "C" bool IsHealthy() {
 extern const bool healthy_at_load = IsHealthy();
 """
 # The loader holds its lock while the plugin's constructor runs. The thread exits after the unload.
+# The library is loaded first, or its dependencies would bind to the plugin's symbols and pin it.
 PLUGIN_HOST = """
 import _ctypes, concurrent.futures, ctypes, sys
+library = ctypes.CDLL('libmetaring.so.0')
 plugin = ctypes.CDLL(sys.argv[1])
 plugin.IsHealthy.restype = ctypes.c_bool
 print(ctypes.c_bool.in_dll(plugin, 'healthy_at_load').value)
 with concurrent.futures.ThreadPoolExecutor(1) as thread:
     print(thread.submit(plugin.IsHealthy).result())
     _ctypes.dlclose(plugin._handle)
+    _ctypes.dlclose(library._handle)
+    print(sys.argv[1] not in open('/proc/self/maps').read())
 """
 
 
@@ -182,7 +186,7 @@ class InstalledLibrary(MountTest):
         environment = {**os.environ, 'LD_LIBRARY_PATH': str(self.lib), 'CONFIG': str(self.config)}
         printed = run(sys.executable, '-c', PLUGIN_HOST, self.directory / 'program',
                       env=environment)
-        self.assertEqual(printed.split(), ['True', 'True'])
+        self.assertEqual(printed.split(), ['True', 'True', 'True'])
 
     def test_headers_show_nothing_of_ours(self):
         for header in self.prefix.rglob('metaring/*.h'):
