@@ -199,7 +199,7 @@ Result<uint32_t> RingSizeFor(uint32_t expected_nodes, size_t initial_nodes) {
 }
 
 std::string NoteOnRing(uint32_t ring_size, size_t nodes) {
-  const size_t nodes_max = ring_size / placement::kSlotsPerNodeMin;
+  const size_t nodes_max = std::max<size_t>(ring_size / placement::kSlotsPerNodeMin, 1);
   if (nodes <= nodes_max) return "";
   if (nodes > ring_size) {
     return fmt::format(
