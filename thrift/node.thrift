@@ -27,6 +27,8 @@ struct IdentifyReply {
   9: optional map<string, string> settings
   10: optional i64 directory      // kv.NodeInfo.directory; a waiting node gets it when added
   20: optional i32 cluster_version_max  // the highest that this node supports; absent: 1
+  // Of a waiting node: it was started with --give-up-lost-slots, or has set its damaged data aside.
+  300: optional bool gives_up_old_directory  // absent: false
 }
 
 // The state of a node's replicas, for the controller (kvnode/cluster/node_report.h).
@@ -47,6 +49,7 @@ struct NodeReport {
   // From cluster version 3 on, and only while the node makes no progress: the slots that it still
   // has to copy, to receive or to hand over (kvnode/placement/slot_lists.h).
   300: optional binary eventual_stuck
+  301: optional i64 damaged       // strong replicas that wait for their repair; absent: 0
 }
 struct HeartbeatRequest {
   1: optional string cluster_id

@@ -3,7 +3,7 @@
 metaring_library(metaring_controller
   SOURCES controller.cc convergence.cc convergence_driver.cc failure_detector.cc groups.cc
           map_edit.cc map_plan.cc eventual_plan.cc node_report.cc voter_plan.cc full_nodes.cc
-          pending_drop.cc
+          pending_drop.cc readmission.cc
   DEPS metaring_client metaring_strong metaring_placement metaring_rpc metaring_wire_node
        metaring_base)
 

@@ -167,6 +167,7 @@ class Planner {
   void Note(const GroupStatus& status, const std::vector<NodeId>& target) {
     Count(input_, status, target, work_.counts);
     NodeReport& report = work_.report;
+    if (status.damaged) ++report.damaged;
     const auto votes_here = [this](const MemberStatus& member) {
       return member.node == input_.self && member.role == raft::MemberRole::kVoter;
     };

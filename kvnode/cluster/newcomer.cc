@@ -53,6 +53,7 @@ Result<NewcomerIdentity> IdentityOf(wire::IdentifyReply&& reply) {
     return Fail(ErrorCode::kInvalidArgument, "the node reported a negative directory id");
   identity.directory = static_cast<uint64_t>(reply.directory);
   identity.version_max = placement::ClusterVersionOf(reply.cluster_version_max);
+  identity.gives_up_old_directory = reply.gives_up_old_directory;
   return identity;
 }
 

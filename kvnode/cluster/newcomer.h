@@ -30,6 +30,7 @@ struct NewcomerIdentity {
   uint64_t directory = 0;  // its data directory's; of one that waits: that it will have
   Statement said = {};
   uint32_t version_max = placement::kClusterVersion1;  // the highest cluster version it supports
+  bool gives_up_old_directory = false;                 // see IdentifyReply in node.thrift
 };
 
 // Its calls wait, as a fiber or a thread, until the deadline at the latest.

@@ -38,6 +38,7 @@ struct NodeReport {
   uint64_t drained_digest = 0;  // sum of GroupDigest over the drained groups
   bool nearly_full = false;
   EventualReport eventual{};
+  uint64_t damaged = 0;  // of `replicas`, those that wait for their repair
   friend bool operator==(const NodeReport&, const NodeReport&) = default;
 };
 

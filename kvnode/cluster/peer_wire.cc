@@ -286,6 +286,7 @@ wire::NodeReport ToWire(const NodeReport& report) {
   to.__set_map_epoch(report.map_epoch);
   to.__set_replicas(static_cast<int64_t>(report.replicas));
   to.__set_incoming(static_cast<int64_t>(report.incoming));
+  if (report.damaged > 0) to.__set_damaged(static_cast<int64_t>(report.damaged));
   to.__set_moving(static_cast<int64_t>(report.moving));
   to.__set_placed(static_cast<int64_t>(report.placed));
   to.__set_drained(static_cast<int64_t>(report.drained));
@@ -308,6 +309,7 @@ Result<NodeReport> FromWire(const wire::NodeReport& from) {
   to.map_epoch = static_cast<int64_t>(checks.Number("report.map_epoch", from.map_epoch));
   to.replicas = checks.Number("report.replicas", from.replicas, UINT32_MAX);
   to.incoming = checks.Number("report.incoming", from.incoming, UINT32_MAX);
+  to.damaged = checks.Number("report.damaged", from.damaged, UINT32_MAX);
   to.moving = checks.Number("report.moving", from.moving, UINT32_MAX);
   to.placed = checks.Number("report.placed", from.placed, UINT32_MAX);
   to.drained = checks.Number("report.drained", from.drained, UINT32_MAX);

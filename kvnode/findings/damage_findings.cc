@@ -60,7 +60,8 @@ std::vector<Finding> DamageFindings(const NodeFacts& facts) {
     findings.push_back(
         {Severity::kProblem, "damage",
          fmt::format("{} has {}", name, ReplicaCount(count, "damaged")),
-         "they are rebuilt if most other replicas are intact; this is normal after a disk was "
+         "they are rebuilt if most other replicas are intact (for keyspaces with one replica, see "
+         "--give-up-lost-slots in kvnode(8)); this is normal after a disk was "
          "replaced, otherwise check for a failing disk or an old copy of the data directory on " +
              HostOf(facts.node),
          kKernelLog});

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Nodes that come back under their old id with an empty data directory, or with one that was
-replaced: the cluster heals by itself, and nothing that was acknowledged is lost."""
+replaced. Nothing that was acknowledged is lost."""
 
 import contextlib
 import shutil
@@ -84,6 +84,7 @@ class Replaced(ClusterTest):
             node.kill()
             shutil.rmtree(self.directory_of(node))
             node.start()
+            self.cluster.add(node)
             node.await_said('they stay unavailable until you restart')
             node.stop()
             node.start('--give-up-lost-slots')

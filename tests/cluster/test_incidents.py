@@ -100,6 +100,8 @@ class Incidents(IncidentTest):
         node.kill()
         shutil.rmtree(data_of(node))
         node.start()
+        if self.those(sole_copies):
+            self.cluster.add(node)
         self.check_during(sole_copies, is_reported=bool(self.those(sole_copies)))
         if self.those(sole_copies):
             node.stop()

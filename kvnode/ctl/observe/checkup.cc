@@ -137,9 +137,12 @@ Finding NoClusterFinding(const Checkup& checkup, const SeedFacts& seed) {
                    "man kvnode.toml");
   }
   return finding(
-      "it is a member that lost its data, and rejoins once a majority of intact nodes runs; if it "
-      "has a new peer address, pass that to `kvctl cluster add`; if most nodes lost their data, "
-      "read about `kvctl cluster recover`",
+      "it is a member that lost its data; if its disk is only not mounted, mount it and restart "
+      "the "
+      "node. It rejoins once a majority of intact nodes runs, but needs `kvctl cluster add "
+      "PEER_ADDRESS` if it has a new address, if a keyspace has one replica, or while another node "
+      "is down or damaged. The cluster then refuses its old directory for ever. If most nodes lost "
+      "their data, read about `kvctl cluster recover`",
       "man kvctl-cluster");
 }
 

@@ -140,10 +140,12 @@ class Member : private cluster::PeerEvents {
   bool IsSuspect(NodeId node) const;  // missing here, or at the control nodes
   bool IsAlone() const;
   size_t CountLeaderless(const placement::KeyspaceOptions& options) const;
-  // Who leads the map takes a node of it back that waits there, with an empty data directory. On
-  // the finder's thread.
+  // On the leader of the map, readmits a member that waits at `endpoint` with an empty data
+  // directory (cluster/readmission.h). Called on the finder's thread.
   void TakeBack(NodeId node, const client::Endpoint& endpoint);
   Status TryTakeBack(NodeId node, const client::Endpoint& endpoint);
+  Status CheckOldDirectoryIsSpare(const placement::ClusterMap& map, NodeId node,
+                                  const client::Endpoint& endpoint) const;
 
   // --- the thread "tend" ---
   void CheckOwnDirectory(const cluster::MapView& view);
@@ -208,6 +210,8 @@ class Member : private cluster::PeerEvents {
   std::map<NodeId, int64_t> doubles_;  // when two processes were seen to be it
   SpareMemory spare_memory_;
   SplitWatch split_watch_;
+  // The finder's. What was logged last about each node that could not be readmitted.
+  std::map<NodeId, std::string> take_back_failures_;
   // The loop's.
   int64_t erase_at_ns_ = 0;
   int64_t erased_epoch_ = 0;

@@ -13,6 +13,7 @@
 #include "kvnode/base/logging.h"
 #include "kvnode/cluster/groups.h"
 #include "kvnode/cluster/map_edit.h"
+#include "kvnode/cluster/readmission.h"
 #include "kvnode/fiber/fiber.h"
 #include "kvnode/placement/shared_class.h"
 #include "kvnode/server/config/tls_options.h"
@@ -91,10 +92,29 @@ Status Member::AwaitLeaders(const placement::KeyspaceOptions& options, TimePoint
 
 void Member::TakeBack(NodeId node, const client::Endpoint& endpoint) {
   if (loop().reads().Leader(kMapGroup) != NodeId(identity().node_id)) return;
-  if (const Status taken = TryTakeBack(node, endpoint); !taken) {
-    LogWarn(kFoundLog, "cannot readmit node {} at {} yet: {}", node.value(), endpoint.ToString(),
-            taken.error().message);
-  }
+  const Status taken = TryTakeBack(node, endpoint);
+  const std::string reason = taken ? "" : taken.error().message;
+  if (std::exchange(take_back_failures_[node], reason) == reason || taken) return;
+  LogWarn(kFoundLog, "cannot readmit node {} at {} yet: {}", node.value(), endpoint.ToString(),
+          reason);
+}
+
+Status Member::CheckOldDirectoryIsSpare(const placement::ClusterMap& map, NodeId node,
+                                        const client::Endpoint& endpoint) const {
+  MemberReport last = LastReport();
+  cluster::PeerState& self = last.peers.emplace_back();
+  self.node = NodeId(identity().node_id);
+  self.health.liveness = cluster::Liveness::kAlive;
+  self.report.map_epoch = self.report.eventual.map_epoch = last.map_epoch;
+  self.report.damaged = last.replicas.damaged;
+  if (last.eventual) self.report.eventual.moving = last.eventual->incoming;
+  const Status spare = cluster::CheckOldDirectoryIsSpare(map, node, last.peers);
+  if (spare) return {};
+  return Fail(ErrorCode::kConflict,
+              fmt::format("its data directory is empty, and the old one may be needed because {}. "
+                          "Restart it on the old directory, or give that up for ever with `kvctl "
+                          "cluster add {}`",
+                          spare.error().message, endpoint.ToString()));
 }
 
 Status Member::TryTakeBack(NodeId node, const client::Endpoint& endpoint) {
@@ -105,6 +125,11 @@ Status Member::TryTakeBack(NodeId node, const client::Endpoint& endpoint) {
   bool is_new = false;
   const auto edit = [&](ClusterState& state) -> Result<bool> {
     RETURN_IF_ERROR(CheckNodeVersion(state.map, identity.version_max, "it"));
+    const placement::ClusterNode* const known = FindNode(state.map, node);
+    if (known != nullptr && known->directory != identity.directory &&
+        !identity.gives_up_old_directory) {
+      RETURN_IF_ERROR(CheckOldDirectoryIsSpare(state.map, node, endpoint));
+    }
     auto replaced = cluster::ReplaceDirectory(state, node, identity.directory);
     is_new = replaced && *replaced;
     return replaced;

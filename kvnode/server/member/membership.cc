@@ -53,7 +53,9 @@ Status Membership::Begin(const Self& self) {
   if (!parts_.config.start_alone || WasSetAside(parts_.config.data_directory)) {
     LogInfo("cluster",
             "waiting to join a cluster: run `kvctl cluster init` or `kvctl cluster add`; a member "
-            "that lost its data directory is readmitted when a majority is running");
+            "that lost its data directory is readmitted when a majority is running, unless that "
+            "directory may hold the last copy of some data: then restart on it, or give it up for "
+            "ever with `kvctl cluster add`");
     return {};
   }
   RETURN_IF_ERROR(Found(static_cast<uint32_t>(parts_.config.ring_size)));
@@ -78,6 +80,10 @@ void Membership::Stop() {
 uint64_t Membership::directory() const {
   const Member* const member = Get();
   return member == nullptr ? directory_ : member->identity().directory;
+}
+
+bool Membership::GivesUpOldDirectory() const {
+  return parts_.config.gives_up_lost_slots || WasSetAside(parts_.config.data_directory);
 }
 
 Result<Member*> Membership::Need() const {

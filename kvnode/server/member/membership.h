@@ -58,6 +58,8 @@ class Membership {
   Member* Get() const { return member_.load(std::memory_order_acquire); }
   // NodeIdentity::directory. For a waiting node, the number that it will have if it is added.
   uint64_t directory() const;
+  // As IdentifyReply.gives_up_old_directory.
+  bool GivesUpOldDirectory() const;
   // kUnavailable: it waits.
   Result<Member*> Need() const;
 

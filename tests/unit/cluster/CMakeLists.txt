@@ -9,5 +9,5 @@ metaring_test(cluster_test
   DEPS metaring_cluster metaring_sim)
 metaring_test(controller_test ONE_THREAD
   SOURCES controller_test.cc node_changes_test.cc replica_move_test.cc voter_plan_test.cc
-          full_nodes_test.cc ../strong/cluster.cc
+          full_nodes_test.cc readmission_test.cc ../strong/cluster.cc
   DEPS metaring_controller metaring_sim_cluster)

@@ -1,0 +1,77 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Nodes that start on an empty directory although their old one is intact, as after a disk was not
+mounted. The cluster must not give up a directory that it still needs."""
+
+import shutil
+
+from harness import main, wait_until
+from lifecycle_harness import LifecycleTest
+
+
+class UnmountedDisk(LifecycleTest):
+    def kill(self, *numbers):
+        for number in numbers:
+            self.node(number).kill()
+        wait_until(lambda: all(f'node={number} from=suspect to=dead' in node.said()
+                               for number in numbers for node in self.running()),
+                   'the others have noticed')
+
+    def start_empty(self, number):
+        node = self.node(number)
+        (node.directory / 'data').rename(node.directory / 'disk')
+        node.start()
+
+    def mount(self, number):
+        node = self.node(number)
+        node.kill()
+        shutil.rmtree(node.directory / 'data', ignore_errors=True)
+        (node.directory / 'disk').rename(node.directory / 'data')
+        node.start()
+
+    def await_refusal(self, number, reason):
+        def is_logged():
+            return any(f'cannot readmit node {number} ' in line and reason in line
+                       for node in self.running() for line in node.said().splitlines())
+        wait_until(is_logged, f'node {number} is not readmitted')
+
+    def test_the_only_replicas_return_with_the_disk(self):
+        self.start_cluster(3, ring_size=8)
+        self.fill(40, replicas=1)
+        self.kvctl('cluster', 'wait')
+        self.node(2).kill()
+        self.start_empty(2)
+        self.await_refusal(2, 'has only one replica')
+        self.assertIn('if its disk is only not mounted',
+                      ' '.join(self.kvctl('doctor', status=1).split()))
+        self.mount(2)
+        self.assert_nothing_lost()
+
+    def test_two_of_three_replicas_wait_for_an_operator(self):
+        self.start_cluster(5, ring_size=8)
+        self.fill(40)
+        self.kvctl('cluster', 'wait')
+        self.kill(4, 5)
+        self.start_empty(4)
+        self.start_empty(5)
+        self.await_refusal(4, 'node 5 is down')
+        self.await_refusal(5, 'node 4 is down')
+        self.kvctl('cluster', 'add', self.node(4).node_address, at=[self.node(1)])
+        self.await_refusal(5, 'node 4 is being rebuilt')
+        self.mount(5)
+        self.kvctl('cluster', 'wait', '--all-nodes')
+        self.assert_nothing_lost()
+
+    def test_a_node_is_readmitted_once_the_others_are_back(self):
+        self.start_cluster(5, ring_size=8)
+        self.fill(40)
+        self.kvctl('cluster', 'wait')
+        self.kill(4, 5)
+        self.start_empty(4)
+        self.await_refusal(4, 'node 5 is down')
+        self.node(5).start()
+        self.kvctl('cluster', 'wait', '--all-nodes')
+        self.assert_nothing_lost()
+
+
+if __name__ == '__main__':
+    main()
