@@ -8,45 +8,62 @@
 #include <string>
 #include <vector>
 
+#include "kvnode/placement/eventual_move.h"
+
 namespace metaring::cluster {
 namespace {
 
-// Whether it is down, or may lack writes that it has acknowledged.
-bool MayLackData(const placement::ClusterMap& map, const placement::ClusterNode& node,
-                 const PeerState& state) {
-  if (state.IsSuspect()) return !node.out;
-  const NodeReport& report = state.report;
-  if (report.damaged > 0) return true;
-  // Nodes send no reports at version 1.
-  if (node.directory_since == 0 || map.version < placement::kClusterVersion2) return false;
-  if (report.map_epoch < node.directory_since || report.incoming > 0) return true;
+// Whether a running node may lack data that the map assigns to it. Nodes send no reports at cluster
+// version 1.
+bool IsBeingFilled(const placement::ClusterMap& map, const NodeReport& report) {
+  if (map.version < placement::kClusterVersion2) return false;
+  if (report.map_epoch < map.epoch || report.incoming > 0 || report.damaged > 0) return true;
   return !map.eventual.current.replicas.empty() &&
-         (report.eventual.map_epoch < node.directory_since || report.eventual.moving > 0);
+         (report.eventual.map_epoch < map.epoch || report.eventual.moving > 0);
+}
+
+// One clause for each other node that may lack acknowledged writes.
+std::vector<std::string> UnreliableNodes(const placement::ClusterMap& map, NodeId node,
+                                         std::span<const PeerState> nodes, bool is_placed) {
+  std::vector<std::string> clauses;
+  for (const PeerState& state : nodes) {
+    const placement::ClusterNode* const other = FindNode(map, state.node);
+    if (other == nullptr || other->id == node || (other->out && is_placed)) continue;
+    if (state.IsSuspect()) {
+      clauses.push_back(fmt::format("node {} is down", other->id.value()));
+    } else if (IsBeingFilled(map, state.report)) {
+      clauses.push_back(fmt::format("node {} is still receiving data", other->id.value()));
+    }
+  }
+  return clauses;
+}
+
+// Whether its data may still have fewer replicas than its options say, which no report shows.
+bool IsChangingReplicas(const placement::ClusterMap& map, const placement::KeyspaceInfo& keyspace,
+                        bool is_eventual_settled) {
+  if (keyspace.options.IsEventual()) return !is_eventual_settled;
+  return std::ranges::any_of(map.classes, [&](const placement::ReplicaClass& each) {
+    return each.splitting && each.keyspace == keyspace.id;
+  });
 }
 
 }  // namespace
 
 Status CheckOldDirectoryIsSpare(const placement::ClusterMap& map, NodeId node,
-                                std::span<const PeerState> nodes) {
-  std::vector<std::string> lacking;
-  for (const PeerState& state : nodes) {
-    const placement::ClusterNode* const other = FindNode(map, state.node);
-    if (other == nullptr || other->id == node) continue;
-    if (!MayLackData(map, *other, state)) continue;
-    lacking.push_back(fmt::format("node {} is {}", other->id.value(),
-                                  state.IsSuspect() ? "down" : "being rebuilt"));
-  }
+                                std::span<const PeerState> nodes, bool is_placed) {
+  const std::vector<std::string> unreliable = UnreliableNodes(map, node, nodes, is_placed);
+  const bool is_eventual_settled = placement::IsEventualSettled(map);
   for (const placement::KeyspaceInfo& keyspace : map.keyspaces) {
-    const size_t majority = std::min<size_t>(keyspace.options.replicas, nodes.size()) / 2 + 1;
-    if (lacking.size() + 1 < majority) continue;
-    if (majority == 1) {
-      return Fail(ErrorCode::kConflict,
-                  fmt::format("keyspace \"{}\" has only one replica", keyspace.name));
-    }
-    lacking.resize(majority - 1);
-    return Fail(ErrorCode::kConflict,
-                fmt::format("keyspace \"{}\" has {} replicas and {}", keyspace.name,
-                            keyspace.options.replicas, fmt::join(lacking, " and ")));
+    const auto needed_because = [&](const std::string& reason) {
+      return Fail(ErrorCode::kConflict, fmt::format("keyspace \"{}\" {}", keyspace.name, reason));
+    };
+    // A write is on a majority of the replicas, which may be this node and so many others.
+    const size_t others = std::min<size_t>(keyspace.options.replicas, nodes.size()) / 2;
+    if (others == 0) return needed_because("has only one replica");
+    if (IsChangingReplicas(map, keyspace, is_eventual_settled)) return needed_because("is moving");
+    if (unreliable.size() < others) continue;
+    return needed_because(fmt::format("has {} replicas and {}", keyspace.options.replicas,
+                                      fmt::join(std::span(unreliable).first(others), " and ")));
   }
   return {};
 }

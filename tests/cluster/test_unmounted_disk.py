@@ -46,6 +46,19 @@ class UnmountedDisk(LifecycleTest):
         self.mount(2)
         self.assert_nothing_lost()
 
+    def test_replicas_that_were_never_filled_do_not_count(self):
+        self.start_cluster(3, ring_size=8)
+        self.fill(40, replicas=1)
+        self.kvctl('cluster', 'wait')
+        self.node(2).kill()
+        self.start_empty(2)
+        self.await_refusal(2, 'has only one replica')
+        self.kvctl('keyspace', 'alter', 'ks', '--replicas', 3, at=[self.node(1)])
+        self.await_refusal(2, 'is moving')
+        self.mount(2)
+        self.kvctl('cluster', 'wait', '--all-nodes')
+        self.assert_nothing_lost()
+
     def test_two_of_three_replicas_wait_for_an_operator(self):
         self.start_cluster(5, ring_size=8)
         self.fill(40)
@@ -55,8 +68,9 @@ class UnmountedDisk(LifecycleTest):
         self.start_empty(5)
         self.await_refusal(4, 'node 5 is down')
         self.await_refusal(5, 'node 4 is down')
-        self.kvctl('cluster', 'add', self.node(4).node_address, at=[self.node(1)])
-        self.await_refusal(5, 'node 4 is being rebuilt')
+        self.assertIn('refuses its old data directory',
+                      self.kvctl('cluster', 'add', self.node(4).node_address, at=[self.node(1)]))
+        self.await_refusal(5, 'node 4 is still receiving data')
         self.mount(5)
         self.kvctl('cluster', 'wait', '--all-nodes')
         self.assert_nothing_lost()

@@ -184,14 +184,22 @@ struct AddArguments {
 };
 
 Status PrintAdded(const client::ClusterMap& before, const client::ClusterNode& node, bool as_json) {
-  const bool was_in = placement::FindNode(before, node.id) != nullptr;
+  const client::ClusterNode* const known = placement::FindNode(before, node.id);
+  const bool was_in = known != nullptr;
+  const bool is_readmitted = was_in && !known->MayHave(node.directory);
   if (as_json) {
     return PrintJson({{"id", node.id.value()},
                       {"name", node.name},
                       {"address", node.address},
                       {"peer_address", node.peer_address},
                       {"rack", node.rack},
-                      {"new", !was_in}});
+                      {"new", !was_in},
+                      {"readmitted", is_readmitted}});
+  }
+  if (is_readmitted) {
+    Print(fmt::format("node {} {} is readmitted; the cluster now refuses its old data directory\n",
+                      node.id.value(), Shown(node.name)));
+    return {};
   }
   Print(fmt::format("node {} {} is in cluster {}{}\n", node.id.value(), Shown(node.name),
                     Shown(before.cluster_id), was_in ? " already" : ""));

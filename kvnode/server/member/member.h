@@ -227,6 +227,7 @@ class Member : private cluster::PeerEvents {
   std::vector<cluster::PeerLinkStatus> refused_ GUARDED_BY(mutex_);
   std::map<std::string, std::string> disagreements_ GUARDED_BY(mutex_);  // by what they are about
   std::vector<MemberReport::Peer> peers_ GUARDED_BY(mutex_);
+  cluster::NodeReport own_report_ GUARDED_BY(mutex_);
   cluster::HealingHold hold_ GUARDED_BY(mutex_) = cluster::HealingHold::kNone;
   std::optional<uint64_t> unplaced_ GUARDED_BY(mutex_);
   int64_t unplaced_epoch_ GUARDED_BY(mutex_) = 0;

@@ -105,10 +105,12 @@ Status Member::CheckOldDirectoryIsSpare(const placement::ClusterMap& map, NodeId
   cluster::PeerState& self = last.peers.emplace_back();
   self.node = NodeId(identity().node_id);
   self.health.liveness = cluster::Liveness::kAlive;
-  self.report.map_epoch = self.report.eventual.map_epoch = last.map_epoch;
-  self.report.damaged = last.replicas.damaged;
-  if (last.eventual) self.report.eventual.moving = last.eventual->incoming;
-  const Status spare = cluster::CheckOldDirectoryIsSpare(map, node, last.peers);
+  {
+    const MutexLock lock(mutex_);
+    self.report = own_report_;
+  }
+  const bool is_placed = last.map_epoch == map.epoch && last.unplaced == 0U;
+  const Status spare = cluster::CheckOldDirectoryIsSpare(map, node, last.peers, is_placed);
   if (spare) return {};
   return Fail(ErrorCode::kConflict,
               fmt::format("its data directory is empty, and the old one may be needed because {}. "

@@ -213,6 +213,7 @@ void Member::Control(int64_t now_ns) {
   {
     const MutexLock lock(mutex_);
     peers_ = controller_->peers();
+    if (seen.converged) own_report_ = seen.converged->report;
     hold_ = controller_->hold();
     unplaced_ = controller_->unplaced();
     unplaced_epoch_ = seen.view->epoch();

@@ -25,11 +25,12 @@ class ReadmissionTest : public testing::Test {
   }
   bool IsSpare(uint32_t replicas) {
     map_.keyspaces.front().options.replicas = replicas;
-    return CheckOldDirectoryIsSpare(map_, NodeId(1), nodes_).has_value();
+    return CheckOldDirectoryIsSpare(map_, NodeId(1), nodes_, is_placed_).has_value();
   }
 
   placement::ClusterMap map_;
   std::vector<PeerState> nodes_;
+  bool is_placed_ = true;
 };
 
 TEST_F(ReadmissionTest, ASoleReplicaIsNeeded) {
@@ -38,13 +39,15 @@ TEST_F(ReadmissionTest, ASoleReplicaIsNeeded) {
   EXPECT_TRUE(IsSpare(3));
 }
 
-TEST_F(ReadmissionTest, ANodeThatIsDownCountsUntilItIsOut) {
+TEST_F(ReadmissionTest, ANodeThatIsDownCountsUntilOthersHaveItsSlots) {
   nodes_[1].health.liveness = Liveness::kDead;
   EXPECT_FALSE(IsSpare(2));
   EXPECT_FALSE(IsSpare(3));
   EXPECT_TRUE(IsSpare(5));
   map_.nodes[1].out = true;
   EXPECT_TRUE(IsSpare(3));
+  is_placed_ = false;
+  EXPECT_FALSE(IsSpare(3));
 }
 
 TEST_F(ReadmissionTest, AKeyspaceHasNoMoreReplicasThanThereAreNodes) {
@@ -53,23 +56,37 @@ TEST_F(ReadmissionTest, AKeyspaceHasNoMoreReplicasThanThereAreNodes) {
   EXPECT_FALSE(IsSpare(5));
 }
 
-TEST_F(ReadmissionTest, AReadmittedNodeCountsUntilItIsRebuilt) {
+TEST_F(ReadmissionTest, ANodeCountsUntilItHasAllItsData) {
   NodeReport& report = nodes_[1].report;
-  map_.nodes[1].directory_since = ++map_.epoch;
-  EXPECT_FALSE(IsSpare(3)) << "its report is of the old directory";
+  report = {.map_epoch = map_.epoch - 1};
+  EXPECT_FALSE(IsSpare(3));
   report = {.map_epoch = map_.epoch, .incoming = 1};
   EXPECT_FALSE(IsSpare(3));
   report = {.map_epoch = map_.epoch, .damaged = 1};
   EXPECT_FALSE(IsSpare(3));
   report = {.map_epoch = map_.epoch};
   EXPECT_TRUE(IsSpare(3));
+}
 
-  map_.eventual.current.replicas[KeyspaceId(1)] = 3;
-  EXPECT_FALSE(IsSpare(3));
-  report.eventual = {.map_epoch = map_.epoch, .moving = 1};
-  EXPECT_FALSE(IsSpare(3));
-  report.eventual.moving = 0;
+TEST_F(ReadmissionTest, AKeyspaceThatIsBeingSplitStillHasItsOldReplicas) {
+  placement::ReplicaClass& own = map_.classes.emplace_back();
+  own.keyspace = map_.keyspaces.front().id = KeyspaceId(1);
   EXPECT_TRUE(IsSpare(3));
+  own.splitting = true;
+  EXPECT_FALSE(IsSpare(3));
+}
+
+TEST_F(ReadmissionTest, EventualDataMustBeInPlace) {
+  map_.keyspaces.front().options.mode = placement::Mode::kEventual;
+  map_.eventual.current.replicas[KeyspaceId(1)] = 3;
+  EXPECT_FALSE(IsSpare(3)) << "no node has reported on it";
+  for (PeerState& state : nodes_) state.report.eventual.map_epoch = map_.epoch;
+  EXPECT_TRUE(IsSpare(3));
+  nodes_[1].report.eventual.moving = 1;
+  EXPECT_FALSE(IsSpare(3));
+  nodes_[1].report.eventual.moving = 0;
+  map_.eventual.next.emplace();
+  EXPECT_FALSE(IsSpare(3));
 }
 
 }  // namespace

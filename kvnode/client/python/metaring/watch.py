@@ -53,7 +53,8 @@ class Watcher:
         return self._cursor if self._received else self._reply_cursor
 
     def poll(self, timeout: float = 0) -> list[Event]:
-        """The next events. Empty if there is none within `timeout` seconds."""
+        """The next events. Empty if there is none within `timeout` seconds. While a slot has no
+        leader, it waits for one for up to the client's timeout, and then raises."""
         if not timeout >= 0:
             raise InvalidArgument(f'timeout must be 0 or more, not {timeout}')
         end = time.monotonic() + timeout
