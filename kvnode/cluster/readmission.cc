@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "kvnode/placement/eventual_move.h"
@@ -17,7 +18,11 @@ namespace {
 // version 1.
 bool IsBeingFilled(const placement::ClusterMap& map, const NodeReport& report) {
   if (map.version < placement::kClusterVersion2) return false;
-  if (report.map_epoch < map.epoch || report.incoming > 0 || report.damaged > 0) return true;
+  // Every node reports a class that is being founded as one incoming replica. Its founders already
+  // vote, and the founding may wait for the empty node.
+  const auto founding = std::ranges::count(map.classes, false, &placement::ReplicaClass::founded);
+  const bool has_incoming = std::cmp_greater(report.incoming, founding);
+  if (report.map_epoch < map.epoch || has_incoming || report.damaged > 0) return true;
   return !map.eventual.current.replicas.empty() &&
          (report.eventual.map_epoch < map.epoch || report.eventual.moving > 0);
 }

@@ -68,6 +68,14 @@ TEST_F(ReadmissionTest, ANodeCountsUntilItHasAllItsData) {
   EXPECT_TRUE(IsSpare(3));
 }
 
+TEST_F(ReadmissionTest, AClassThatIsBeingFoundedIsNoMissingData) {
+  map_.classes.emplace_back().founded = false;
+  for (PeerState& state : nodes_) state.report.incoming = 1;
+  EXPECT_TRUE(IsSpare(3));
+  nodes_[1].report.incoming = 2;
+  EXPECT_FALSE(IsSpare(3));
+}
+
 TEST_F(ReadmissionTest, AKeyspaceThatIsBeingSplitStillHasItsOldReplicas) {
   placement::ReplicaClass& own = map_.classes.emplace_back();
   own.keyspace = map_.keyspaces.front().id = KeyspaceId(1);
