@@ -75,6 +75,15 @@ class UnmountedDisk(LifecycleTest):
         self.kvctl('cluster', 'wait', '--all-nodes')
         self.assert_nothing_lost()
 
+    def test_a_founder_of_a_new_keyspace_is_readmitted(self):
+        self.start_cluster(3, ring_size=8)
+        self.kvctl('cluster', 'wait')
+        self.node(3).kill()
+        self.fill(40)
+        self.start_empty(3)
+        self.cluster.await_whole()
+        self.assert_nothing_lost()
+
     def test_a_node_is_readmitted_once_the_others_are_back(self):
         self.start_cluster(5, ring_size=8)
         self.fill(40)
