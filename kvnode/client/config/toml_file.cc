@@ -127,7 +127,6 @@ std::string DescribeSyntaxError(const toml::syntax_error& error) {
   return fmt::format("{}: invalid TOML: {}", line, reason);
 }
 
-#if TOML11_VERSION_MAJOR >= 4
 // toml11 4 creates thread-local scanners as it needs them, and a program may open a client after
 // their destructors have run. Another thread then parses the file. That cannot be the rule, because
 // it would hang in a plugin's constructor; see base/per_thread.h.
@@ -143,10 +142,6 @@ void WatchScanners(const std::string& parsed) {
   abi::__cxa_thread_atexit([](void* /*unused*/) { scanners_are_destroyed = true; }, nullptr,
                            &in_this_library);
 }
-#else
-constexpr bool scanners_are_destroyed = false;
-void WatchScanners(const std::string& /*parsed*/) {}
-#endif
 
 Result<toml::value> ParseToml(const std::string& file, const std::string& content) {
   try {
@@ -179,7 +174,7 @@ Result<toml::value> ReadTomlFile(const std::string& file) {
   RETURN_IF_ERROR(CheckLines(file, content));
   RETURN_IF_ERROR(CheckStructure(file, content));
   Result<toml::value> parsed = ParseToml(file, content);
-  WatchScanners(content);
+  if (TOML11_VERSION_MAJOR >= 4) WatchScanners(content);
   return parsed;
 }
 
