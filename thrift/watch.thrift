@@ -40,6 +40,8 @@ struct WatchEvent {
 // A long poll of the whole keyspace, which any node answers. Call it in a loop with the cursor of
 // the last reply. A retry with the same cursor, on any node, loses and repeats nothing.
 // TRIMMED: events after the cursor are no longer known; take a new cursor, then scan again.
+// UNAVAILABLE: no slot has advanced, and one has had no leader for three seconds. The node waits
+// that long even with a shorter wait_ms.
 struct WatchRequest {
   1: optional kv.Target target
   2: optional WatchFilter filter

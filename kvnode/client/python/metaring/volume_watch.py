@@ -57,7 +57,8 @@ class DirectoryWatcher:
         return self._returned if self._events else self._fetched
 
     def poll(self, timeout: float | None = None) -> list[FileEvent]:
-        """The next events, as soon as there are any; none after `timeout` seconds."""
+        """The next events, as soon as there are any; none after `timeout` seconds. While a
+        slot has no leader, it waits for one for up to the client's timeout, and then raises."""
         self._await(timeout)
         events = list(self._events)
         self._events.clear()
