@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # Precompiled headers spare each translation unit the parsing of the standard library. They hide
-# missing includes, so the presets that use clang, and the debug preset, build without them.
+# missing includes, so the presets `clang` and `debug` build without them.
 option(METARING_PRECOMPILE "Precompile the headers that most sources use" OFF)
 
 # metaring_precompile(TARGET): the target uses a precompiled header.
