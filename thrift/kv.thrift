@@ -644,16 +644,16 @@ struct ClusterInitRequest {
 struct ClusterInitReply {
   1: optional string cluster_id
 }
-// Takes a node that waits into this cluster; its replicas follow by themselves. Asked again for a
-// node that is in already, it tells that node so once more.
+// Adds a waiting node, which then receives its replicas. May be repeated. CONFLICT: it is a member
+// on an empty data directory, and its old one may hold the last copy of some data.
 struct NodeAddRequest {
   1: optional string peer_address  // HOST:PORT of its nodes' listener
   2: optional i32 weight           // its relative share of the slots; absent: 100, or what it has
   3: optional i32 deadline_ms
-  // The new node takes the slots and weight of this one, whose removal begins. Cluster version 2.
-  30: optional i64 replaces
+  30: optional i64 replaces  // leaves, and passes on its slots and weight; cluster version 2
   140: optional Caller caller
   150: optional list<string> more_peer_addresses  // up to 127 that join together; 0.2 ignores them
+  300: optional bool give_up_old_directory  // readmit such a member anyway; absent: false
 }
 struct NodeAddReply {
   1: optional NodeInfo node

@@ -49,7 +49,8 @@ void AddUnrecoverable(const Keyspaces& keyspaces, std::vector<Finding>& to) {
     to.push_back(
         {Severity::kProblem, "eventual",
          fmt::format("{} cannot be rebuilt or moved without unreachable nodes ({})", slots, down),
-         "start these nodes; if they are lost for good, see what a recovery would lose",
+         "start these nodes, on their old data directories if those exist; if they are lost for "
+         "good, see what a recovery would lose",
          fmt::format("kvctl cluster recover --lost {} --dry-run", down)});
   }
   if (const std::string slots = DescribeSlots(keyspaces, &EventualHealth::lost); !slots.empty()) {

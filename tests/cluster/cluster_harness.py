@@ -65,15 +65,17 @@ class Cluster:
             for node in self.nodes:
                 print(f'--- {node.log}\n{node.said()[-3000:]}', flush=True)
 
-    def add(self, node):
+    def add(self, node, give_up_old_directory=False):
         """At whoever leads the map, which may be moving."""
+        request = {1: node.node_address} | ({300: True} if give_up_old_directory else {})
+
         def added():
             for each in self.nodes:
                 if each.process is None:
                     continue
                 try:
                     with each.connect() as client:
-                        client.call('node_add', {1: node.node_address})
+                        client.call('node_add', request)
                     return True
                 except Refused as refused:
                     if refused.code != UNAVAILABLE:

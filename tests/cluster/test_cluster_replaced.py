@@ -84,7 +84,7 @@ class Replaced(ClusterTest):
             node.kill()
             shutil.rmtree(self.directory_of(node))
             node.start()
-            self.cluster.add(node)
+            self.cluster.add(node, give_up_old_directory=True)
             node.await_said('they stay unavailable until you restart')
             node.stop()
             node.start('--give-up-lost-slots')

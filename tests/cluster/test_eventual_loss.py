@@ -54,7 +54,7 @@ class Loss(EventualTest):
                 if 2 not in self.copies(1, 'single', key)}
 
         self.wipe(2)
-        self.cluster.add(self.node(2))
+        self.cluster.add(self.node(2), give_up_old_directory=True)
         self.await_advice('--give-up-lost-slots')
         self.await_readable(False)
         wait_until(lambda: 'lost its data on node 2' in self.refusal_of_scan('single'),

@@ -101,7 +101,7 @@ class Incidents(IncidentTest):
         shutil.rmtree(data_of(node))
         node.start()
         if self.those(sole_copies):
-            self.cluster.add(node)
+            self.cluster.add(node, give_up_old_directory=True)
         self.check_during(sole_copies, is_reported=bool(self.those(sole_copies)))
         if self.those(sole_copies):
             node.stop()

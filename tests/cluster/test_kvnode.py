@@ -13,7 +13,7 @@ import unittest
 import kv_wire
 from harness import IS_SANITIZED, ROOT, main, needs, run, wait_until
 from kv_wire import I32, Connection, Refused
-from node_harness import KVNODE, NodeTest
+from node_harness import KVCTL, KVNODE, NodeTest
 from rounds import rounds
 
 
@@ -85,6 +85,34 @@ class Lifecycle(NodeTest):
         identity.write_text(good[:-1])
         self.assertIn('NODE is damaged', node.refuse())
         identity.write_text(good)
+        node.start()
+
+    def test_a_directory_with_other_data_is_refused_unchanged(self):
+        node = self.node()
+        data = node.directory / 'data'
+
+        def assert_refused(reason):
+            names = sorted(data.iterdir())
+            for start_alone in True, False:
+                node.configure(node={'start_alone': start_alone})
+                self.assertIn(reason, node.refuse())
+                self.assertEqual(sorted(data.iterdir()), names)
+
+        data.mkdir()
+        (data / 'notes.txt').touch()
+        assert_refused('it contains notes.txt')
+        (data / 'notes.txt').unlink()
+        embedded = ('-e', f'embedded:{data}')
+        run(KVCTL, 'keyspace', 'create', 'ks', *embedded)
+        run(KVCTL, 'put', 'ks', 'key', 'value', *embedded)
+        assert_refused('it is an embedded store')
+        self.assertEqual(run(KVCTL, 'get', 'ks', 'key', *embedded).strip(), 'value')
+
+    def test_a_nodes_directory_is_not_opened_as_an_embedded_store(self):
+        node = self.node().start()
+        node.stop()
+        self.assertIn('belongs to a node', run(KVCTL, 'keyspace', 'create', 'ks', '-e',
+                                               f'embedded:{node.directory}/data', status=1))
         node.start()
 
     def test_systemd_is_told(self):

@@ -34,6 +34,49 @@ class UnmountedDisk(LifecycleTest):
                        for node in self.running() for line in node.said().splitlines())
         wait_until(is_logged, f'node {number} is not readmitted')
 
+    def add(self, number, *options, status=0):
+        return self.kvctl('cluster', 'add', *options, self.node(number).node_address,
+                          at=[self.node(1)], status=status)
+
+    def test_a_repeated_setup_script_does_not_confirm_the_loss(self):
+        self.start_cluster(3, ring_size=8)
+        self.fill(40, replicas=1)
+        self.kvctl('cluster', 'wait')
+        self.node(2).kill()
+        self.start_empty(2)
+        peers = ','.join(self.node(number).node_address for number in (1, 2, 3))
+        for refusal in (self.add(2, status=1),
+                        self.kvctl('cluster', 'init', '--nodes', peers, at=[self.node(1)],
+                                   status=1)):
+            self.assertIn('has only one replica', refusal)
+            self.assertIn('--give-up-old-directory', refusal)
+        self.mount(2)
+        self.assert_nothing_lost()
+
+        self.node(2).kill()
+        self.start_empty(2)
+        added = self.kvctl_json('cluster', 'add', '--give-up-old-directory',
+                                self.node(2).node_address)
+        self.assertEqual((added['new'], added['readmitted']), (False, True))
+
+    def test_a_disk_that_is_mounted_under_a_waiting_node_stays_unchanged(self):
+        self.start_cluster(3, ring_size=8)
+        self.fill(40, replicas=1)
+        self.kvctl('cluster', 'wait')
+        for node in self.running():
+            node.kill()
+        self.start_empty(2)
+        data = self.node(2).directory / 'data'
+        (self.node(2).directory / 'disk').rename(data)
+        before = (data / 'MAP').read_bytes()
+        self.assertIn('restart the node',
+                      self.kvctl('cluster', 'init', at=[self.node(2)], status=1))
+        self.assertEqual((data / 'MAP').read_bytes(), before)
+        self.node(2).kill()
+        for number in 1, 2, 3:
+            self.node(number).start()
+        self.assert_nothing_lost()
+
     def test_the_only_replicas_return_with_the_disk(self):
         self.start_cluster(3, ring_size=8)
         self.fill(40, replicas=1)
@@ -68,8 +111,9 @@ class UnmountedDisk(LifecycleTest):
         self.start_empty(5)
         self.await_refusal(4, 'node 5 is down')
         self.await_refusal(5, 'node 4 is down')
-        self.assertIn('refuses its old data directory',
-                      self.kvctl('cluster', 'add', self.node(4).node_address, at=[self.node(1)]))
+        self.assertIn('node 5 is down', self.add(4, status=1))
+        self.assertIn('refuses its old data directory', self.add(4, '--give-up-old-directory'))
+        self.assertIn(' already', self.add(4))
         self.await_refusal(5, 'node 4 is still receiving data')
         self.mount(5)
         self.kvctl('cluster', 'wait', '--all-nodes')

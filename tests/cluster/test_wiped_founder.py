@@ -228,9 +228,9 @@ class CutOffFromOldPeers(FounderTest):
         data = self.wiped.directory / 'data'
         shutil.rmtree(data)
         data.mkdir()
-        (data / 'stray').touch()
-        self.cluster.nodes[2].start()
         self.restart('start_alone = false')
+        (data / 'stray').touch()  # before the start, it would keep the node from starting
+        self.cluster.nodes[2].start()
         wait_until(lambda: 'it contains stray' in self.wiped.said(), 'the node logs the reason')
         (data / 'stray').unlink()
         self.cluster.await_whole()

@@ -243,6 +243,10 @@ Result<std::unique_ptr<EmbeddedForm>> OpenLocked(std::unique_ptr<store::Director
 Result<std::unique_ptr<Embedded>> OpenEmbedded(const std::string& directory,
                                                const EmbeddedOptions& options, const Clock& clock) {
   ASSIGN_OR_RETURN(auto locked, store::OpenDirectory(directory, options.if_missing));
+  if (::access((directory + "/NODE").c_str(), F_OK) == 0) {
+    return Fail(ErrorCode::kFormatMismatch,
+                directory + " has a NODE file, so it belongs to a node; connect to that node");
+  }
   if (::access((directory + "/" + kSalvageMark).c_str(), F_OK) == 0) {
     return Fail(ErrorCode::kCorrupt,
                 "the salvage of " + directory + " did not finish; run `kvctl salvage` again");

@@ -325,9 +325,11 @@ Result<ClusterNode> RemoteAdmin::AddNode(const std::string& peer_address, TimePo
 }
 
 Result<std::vector<ClusterNode>> RemoteAdmin::AddNodes(std::span<const std::string> peer_addresses,
-                                                       TimePoint deadline) {
+                                                       TimePoint deadline,
+                                                       GiveUpOldDirectory give_up) {
   wire::NodeAddRequest request;
   request.__set_peer_address(peer_addresses.front());
+  if (give_up == GiveUpOldDirectory::kYes) request.__set_give_up_old_directory(true);
   request.__set_more_peer_addresses({peer_addresses.begin() + 1, peer_addresses.end()});
   return Ask<std::vector<ClusterNode>>(
       cluster_, kNodeAdd, std::move(request), kIdempotent, deadline,

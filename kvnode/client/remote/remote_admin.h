@@ -30,6 +30,8 @@ namespace metaring::client {
 
 inline constexpr size_t kNodesAddedAtOnceMax = 128;
 
+// Whether a member on an empty data directory is readmitted even if its old directory is needed.
+enum class GiveUpOldDirectory : bool { kNo, kYes };
 enum class WithSettings : bool { kNo, kYes };
 // A list is unconfirmed, and can lack recent changes, if its node cannot reach the map's leader.
 enum class Unconfirmed : bool { kRefused, kAccepted };
@@ -101,7 +103,8 @@ class RemoteAdmin {
   // The same for 1 to kNodesAddedAtOnceMax nodes, in one change of the map. An older node adds only
   // the first.
   Result<std::vector<ClusterNode>> AddNodes(std::span<const std::string> peer_addresses,
-                                            TimePoint deadline);
+                                            TimePoint deadline,
+                                            GiveUpOldDirectory give_up = GiveUpOldDirectory::kNo);
   // As RemoveNode for at least one node, in one change of the map.
   // An older node removes only the first.
   Status RemoveNodes(std::span<const NodeId> nodes, placement::Force force, TimePoint deadline);

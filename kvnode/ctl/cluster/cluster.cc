@@ -181,6 +181,7 @@ Command DeclareInit(CLI::App& group) {
 struct AddArguments {
   StoreOptions store;
   std::vector<std::string> addresses;
+  bool gives_up_old_directory = false;
 };
 
 Status PrintAdded(const client::ClusterMap& before, const client::ClusterNode& node, bool as_json) {
@@ -218,10 +219,12 @@ Result<int> Add(client::RemoteCluster& cluster, const AddArguments& args) {
   ASSIGN_OR_RETURN(const client::ClusterMap map,
                    client::RemoteAdmin(cluster).GetClusterMap(cluster.DefaultDeadline()));
   size_t nodes = NodesOf(map).size();
-  RETURN_IF_ERROR(TakeIn(cluster.options(), map, addresses, [&](const client::ClusterNode& node) {
+  const auto report = [&](const client::ClusterNode& node) {
     if (placement::FindNode(map, node.id) == nullptr) ++nodes;
     return PrintAdded(map, node, args.store.json());
-  }));
+  };
+  const client::GiveUpOldDirectory give_up{args.gives_up_old_directory};
+  RETURN_IF_ERROR(TakeIn(cluster.options(), map, addresses, give_up, report));
   if (const std::string note = NoteOnRing(map.ring_size, nodes); !note.empty()) PrintNote(note);
   return kExitOk;
 }
@@ -233,6 +236,8 @@ Command DeclareAdd(CLI::App& group) {
   AddOption(*app, "ADDRESS", args->addresses,
             "Peer address of each new node, HOST:PORT (listen.nodes, usually port 7401)")
       ->required();
+  AddFlag(*app, "--give-up-old-directory", args->gives_up_old_directory,
+          "Readmit an empty member even if its old directory has the last copy of some data");
   return {app, [args] {
             return RunOnCluster(
                 args->store, [&](client::RemoteCluster& cluster) { return Add(cluster, *args); });

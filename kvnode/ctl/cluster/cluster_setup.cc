@@ -118,12 +118,13 @@ Result<client::ClusterMap> SetUpCluster(const client::RemoteOptions& options,
   // have been told that they are in.
   std::vector<std::string> addresses = wanted.peer_addresses;
   if (first.size() == 1) std::erase(addresses, first[0].peer_address);
-  RETURN_IF_ERROR(TakeIn(options, map, addresses, [&](const client::ClusterNode& node) -> Status {
+  const auto report = [&](const client::ClusterNode& node) -> Status {
     if (HasPeer(map, node.peer_address)) return {};
     say(fmt::format("added node {} {} ({})", node.id.value(), Escaped(node.name),
                     Escaped(node.peer_address)));
     return {};
-  }));
+  };
+  RETURN_IF_ERROR(TakeIn(options, map, addresses, client::GiveUpOldDirectory::kNo, report));
   if (wanted.peer_addresses.empty()) return map;
   ASSIGN_OR_RETURN(const client::RemoteOptions all, OptionsOfMap(options, map));
   ASSIGN_OR_RETURN(const auto cluster, client::RemoteCluster::Open(all));
@@ -131,14 +132,15 @@ Result<client::ClusterMap> SetUpCluster(const client::RemoteOptions& options,
 }
 
 Status TakeIn(const client::RemoteOptions& options, const client::ClusterMap& map,
-              std::span<const std::string> peer_addresses,
+              std::span<const std::string> peer_addresses, client::GiveUpOldDirectory give_up,
               const std::function<Status(const client::ClusterNode&)>& added) {
   ASSIGN_OR_RETURN(const client::RemoteOptions all, OptionsOfMap(options, map));
   size_t at_once = client::kNodesAddedAtOnceMax;
   while (!peer_addresses.empty()) {
     const auto some = peer_addresses.first(std::min(at_once, peer_addresses.size()));
     ASSIGN_OR_RETURN(const auto cluster, client::RemoteCluster::Open(all));
-    const auto nodes = client::RemoteAdmin(*cluster).AddNodes(some, cluster->DefaultDeadline());
+    const auto nodes =
+        client::RemoteAdmin(*cluster).AddNodes(some, cluster->DefaultDeadline(), give_up);
     if (!nodes && some.size() == 1) {
       return Fail(nodes.error().code,
                   fmt::format("node at {}: {}", Escaped(some.front()), nodes.error().message));

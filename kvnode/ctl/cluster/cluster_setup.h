@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "kvnode/client/cluster_info.h"
+#include "kvnode/client/remote/remote_admin.h"
 #include "kvnode/client/remote/remote_cluster.h"
 
 namespace metaring::ctl {
@@ -38,7 +39,7 @@ Result<client::ClusterMap> SetUpCluster(const client::RemoteOptions& options,
 // Adds the nodes to the cluster of `map`, many in one change of the map, and calls `added` for
 // each. After an error, the nodes before the one at fault have been added.
 Status TakeIn(const client::RemoteOptions& options, const client::ClusterMap& map,
-              std::span<const std::string> peer_addresses,
+              std::span<const std::string> peer_addresses, client::GiveUpOldDirectory give_up,
               const std::function<Status(const client::ClusterNode&)>& added);
 
 // kUnavailable when the node that has answered is in no cluster yet.

@@ -138,9 +138,9 @@ Finding NoClusterFinding(const Checkup& checkup, const SeedFacts& seed) {
   }
   return finding(
       "it is a member that lost its data; if its disk is only not mounted, mount it and restart "
-      "the node. It rejoins once a majority of intact nodes runs, but needs `kvctl cluster add "
-      "PEER_ADDRESS` if it has a new address, if a keyspace has one replica, or while another node "
-      "is down or receiving data. The cluster then refuses its old directory for ever. If most "
+      "the node. It rejoins once a majority of intact nodes runs, unless it has a new address or "
+      "its old directory may hold the last copy of some data. `kvctl cluster add PEER_ADDRESS` "
+      "readmits it or says why not. The cluster then refuses its old directory for ever. If most "
       "nodes lost their data, read about `kvctl cluster recover`",
       "man kvctl-cluster");
 }

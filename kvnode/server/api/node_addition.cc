@@ -132,10 +132,15 @@ Result<wire::NodeAddReply> AddNodes(Membership& membership, const wire::NodeAddR
   ASSIGN_OR_RETURN(Member* const member, membership.Need());
   ASSIGN_OR_RETURN(const auto applicants, MeetApplicants(*member, request, deadline));
   const auto edit = [&](ClusterState& state) -> Result<bool> {
+    const placement::ClusterMap before = state.map;
     bool any = false;
     for (const Applicant& each : applicants) {
       ASSIGN_OR_RETURN(const bool changed, EnterApplicant(state, each, request));
       any = any || changed;
+      // Checked last, so that another node with a member's id is not advised to take its place.
+      if (each.identity.cluster_id || request.give_up_old_directory) continue;
+      RETURN_IF_ERROR(
+          member->CheckOldDirectoryIsSpare(before, each.identity, each.node.peer_address));
     }
     return any;
   };

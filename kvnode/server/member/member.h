@@ -104,6 +104,11 @@ class Member : private cluster::PeerEvents {
   // kFormatMismatch: the cluster would not be of one mind with it; the message says in what.
   Status CheckNewcomer(const cluster::NewcomerIdentity& newcomer,
                        const std::string& peer_address) const;
+  // For the leader of the map. kConflict if `newcomer` is a member on an empty data directory, and
+  // its old one may be needed (cluster/readmission.h).
+  Status CheckOldDirectoryIsSpare(const placement::ClusterMap& map,
+                                  const cluster::NewcomerIdentity& newcomer,
+                                  const std::string& peer_address) const;
 
   // Waits until every node that is alive has this node's map, until the deadline or for ten
   // seconds. For the leader of the map, which hears all nodes.
@@ -144,8 +149,6 @@ class Member : private cluster::PeerEvents {
   // directory (cluster/readmission.h). Called on the finder's thread.
   void TakeBack(NodeId node, const client::Endpoint& endpoint);
   Status TryTakeBack(NodeId node, const client::Endpoint& endpoint);
-  Status CheckOldDirectoryIsSpare(const placement::ClusterMap& map, NodeId node,
-                                  const client::Endpoint& endpoint) const;
 
   // --- the thread "tend" ---
   void CheckOwnDirectory(const cluster::MapView& view);

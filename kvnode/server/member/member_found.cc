@@ -99,8 +99,12 @@ void Member::TakeBack(NodeId node, const client::Endpoint& endpoint) {
           reason);
 }
 
-Status Member::CheckOldDirectoryIsSpare(const placement::ClusterMap& map, NodeId node,
-                                        const client::Endpoint& endpoint) const {
+Status Member::CheckOldDirectoryIsSpare(const placement::ClusterMap& map,
+                                        const cluster::NewcomerIdentity& newcomer,
+                                        const std::string& peer_address) const {
+  const placement::ClusterNode* const known = FindNode(map, newcomer.node);
+  const bool replaces_directory = known != nullptr && known->directory != newcomer.directory;
+  if (!replaces_directory || newcomer.gives_up_old_directory) return {};
   MemberReport last = LastReport();
   cluster::PeerState& self = last.peers.emplace_back();
   self.node = NodeId(identity().node_id);
@@ -110,13 +114,13 @@ Status Member::CheckOldDirectoryIsSpare(const placement::ClusterMap& map, NodeId
     self.report = own_report_;
   }
   const bool is_placed = last.map_epoch == map.epoch && last.unplaced == 0U;
-  const Status spare = cluster::CheckOldDirectoryIsSpare(map, node, last.peers, is_placed);
+  const Status spare = cluster::CheckOldDirectoryIsSpare(map, known->id, last.peers, is_placed);
   if (spare) return {};
   return Fail(ErrorCode::kConflict,
               fmt::format("its data directory is empty, and the old one may be needed because {}. "
                           "Restart it on the old directory, or give that up for ever with `kvctl "
-                          "cluster add {}`",
-                          spare.error().message, endpoint.ToString()));
+                          "cluster add --give-up-old-directory {}`",
+                          spare.error().message, peer_address));
 }
 
 Status Member::TryTakeBack(NodeId node, const client::Endpoint& endpoint) {
@@ -127,11 +131,7 @@ Status Member::TryTakeBack(NodeId node, const client::Endpoint& endpoint) {
   bool is_new = false;
   const auto edit = [&](ClusterState& state) -> Result<bool> {
     RETURN_IF_ERROR(CheckNodeVersion(state.map, identity.version_max, "it"));
-    const placement::ClusterNode* const known = FindNode(state.map, node);
-    if (known != nullptr && known->directory != identity.directory &&
-        !identity.gives_up_old_directory) {
-      RETURN_IF_ERROR(CheckOldDirectoryIsSpare(state.map, node, endpoint));
-    }
+    RETURN_IF_ERROR(CheckOldDirectoryIsSpare(state.map, identity, endpoint.ToString()));
     auto replaced = cluster::ReplaceDirectory(state, node, identity.directory);
     is_new = replaced && *replaced;
     return replaced;

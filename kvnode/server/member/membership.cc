@@ -4,12 +4,15 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <filesystem>
+#include <system_error>
 #include <utility>
 
 #include "kvnode/base/logging.h"
 #include "kvnode/cluster/map_edit.h"
 #include "kvnode/findings/founder_findings.h"
 #include "kvnode/server/member/damaged_store.h"
+#include "kvnode/store/directory.h"
 
 namespace metaring::server {
 namespace {
@@ -29,6 +32,27 @@ bool ShareHistory(const placement::ClusterMap& one, const placement::ClusterMap&
   });
 }
 
+// Creating or joining a cluster overwrites MAP and NODE, so `path` must not hold anyone's data.
+// An earlier attempt with the directory number of `own` may have left files.
+Status CheckIsUnused(const std::string& path, const NodeIdentity& own) {
+  const auto lock = store::OpenDirectory(path, store::IfMissing::kFail);
+  if (!lock) return lock.error().code == ErrorCode::kNotFound ? Status() : Fail(lock.error());
+  ASSIGN_OR_RETURN(const auto found, FindIdentity(path, {"", own.node_id}));
+  if (found && found->directory == own.directory) return {};
+  if (found) {
+    return Fail(ErrorCode::kFormatMismatch,
+                fmt::format("{} was empty when the node started, but now holds its data of cluster "
+                            "{}; restart the node",
+                            path, found->cluster_id));
+  }
+  std::error_code ignored;
+  if (!std::filesystem::exists(path + "/data.mdb", ignored)) return {};
+  return Fail(ErrorCode::kFormatMismatch,
+              fmt::format("{} has a data.mdb but no NODE file, so it is an embedded store or an "
+                          "incomplete copy; set node.data_directory to an empty directory",
+                          path));
+}
+
 }  // namespace
 
 Status Membership::Begin(const Self& self) {
@@ -41,7 +65,8 @@ Status Membership::Begin(const Self& self) {
     const MutexLock lock(mutex_);
     return Open(wanted, std::nullopt);
   }
-  // A cluster that has a name has been there before: an empty one must not take its place.
+  RETURN_IF_ERROR(CheckIsUnused(parts_.config.data_directory, wanted));
+  // A configured cluster ID names an existing cluster, which an empty one must not replace.
   const std::string& cluster_id = parts_.config.cluster_id;
   if (parts_.config.start_alone && !cluster_id.empty()) {
     LogWarn("cluster",
@@ -55,7 +80,7 @@ Status Membership::Begin(const Self& self) {
             "waiting to join a cluster: run `kvctl cluster init` or `kvctl cluster add`; a member "
             "that lost its data directory is readmitted when a majority is running, unless that "
             "directory may hold the last copy of some data: then restart on it, or give it up for "
-            "ever with `kvctl cluster add`");
+            "ever with `kvctl cluster add --give-up-old-directory`");
     return {};
   }
   RETURN_IF_ERROR(Found(static_cast<uint32_t>(parts_.config.ring_size)));
@@ -94,6 +119,7 @@ Result<Member*> Membership::Need() const {
 }
 
 Status Membership::Open(const NodeIdentity& identity, const std::optional<ClusterState>& first) {
+  if (first) RETURN_IF_ERROR(CheckIsUnused(parts_.config.data_directory, identity));
   const Member::Parts parts{parts_.config, parts_.clock,    parts_.keyspaces, parts_.grants,
                             parts_.fibers, parts_.settings, self_.address,    self_.peer_address};
   ASSIGN_OR_RETURN(owned_, Member::Open(parts, identity, first));
