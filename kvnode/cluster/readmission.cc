@@ -65,6 +65,10 @@ Status CheckOldDirectoryIsSpare(const placement::ClusterMap& map, NodeId node,
     // A write is on a majority of the replicas, which may be this node and so many others.
     const size_t others = std::min<size_t>(keyspace.options.replicas, nodes.size()) / 2;
     if (others == 0) return needed_because("has only one replica");
+    if (keyspace.options.IsEventual() &&
+        keyspace.options.consistency == placement::Consistency::kOne) {
+      return needed_because("is written at level one");
+    }
     if (IsChangingReplicas(map, keyspace, is_eventual_settled)) return needed_because("is moving");
     if (unreliable.size() < others) continue;
     return needed_because(fmt::format("has {} replicas and {}", keyspace.options.replicas,

@@ -2,10 +2,12 @@
 //
 // A member that starts on an empty directory has either lost its disk, or failed to mount it.
 // Readmitting it makes the cluster refuse the old directory for ever. So the leader of the map does
-// that by itself only if the other nodes have every write that a majority acknowledged.
+// that by itself only if the other nodes have every write that was acknowledged at its keyspace's
+// default level.
 //
 // The rule ignores which nodes share a slot, because the ring does not tell where the data of an
-// unfinished move is. A refusal ends by itself if the other nodes recover and finish their moves.
+// unfinished move is. A refusal ends by itself if the other nodes recover and can finish their
+// moves without this one.
 #ifndef METARING_KVNODE_CLUSTER_READMISSION_H_
 #define METARING_KVNODE_CLUSTER_READMISSION_H_
 

@@ -34,8 +34,8 @@ class UnmountedDisk(LifecycleTest):
                        for node in self.running() for line in node.said().splitlines())
         wait_until(is_logged, f'node {number} is not readmitted')
 
-    def add(self, number, *options, status=0):
-        return self.kvctl('cluster', 'add', *options, self.node(number).node_address,
+    def add(self, number, *arguments, status=0):
+        return self.kvctl('cluster', 'add', self.node(number).node_address, *arguments,
                           at=[self.node(1)], status=status)
 
     def test_a_repeated_setup_script_does_not_confirm_the_loss(self):
@@ -118,6 +118,40 @@ class UnmountedDisk(LifecycleTest):
         self.mount(5)
         self.kvctl('cluster', 'wait', '--all-nodes')
         self.assert_nothing_lost()
+
+    def test_a_node_that_has_just_failed_is_no_replica(self):
+        self.start_cluster(5, ring_size=8)
+        self.fill(40)
+        self.kvctl('cluster', 'wait')
+        for number in 4, 5:
+            self.node(number).kill()
+        for number in 4, 5:
+            self.start_empty(number)
+        self.assertIn('node 5 is down', self.add(4, self.node(5).node_address, status=1))
+        self.mount(4)
+        self.mount(5)
+        self.assert_nothing_lost()
+
+    def test_a_disk_that_is_mounted_under_a_waiting_node_is_not_given_up(self):
+        self.start_cluster(3, ring_size=8)
+        self.fill(40, replicas=1)
+        self.kvctl('cluster', 'wait')
+        node = self.node(2)
+        node.kill()
+        self.start_empty(2)
+        (node.directory / 'disk').rename(node.directory / 'data')
+        self.assertIn('restart the node', self.add(2, '--give-up-old-directory', status=1))
+        node.kill()
+        node.start()
+        self.assert_nothing_lost()
+
+    def test_a_keyspace_at_level_one_needs_the_old_directory(self):
+        self.start_cluster(3, ring_size=8)
+        self.kvctl('keyspace', 'create', 'quick', '--mode', 'eventual', '--consistency', 'one')
+        self.kvctl('cluster', 'wait')
+        self.node(3).kill()
+        self.start_empty(3)
+        self.await_refusal(3, 'is written at level one')
 
     def test_a_founder_of_a_new_keyspace_is_readmitted(self):
         self.start_cluster(3, ring_size=8)

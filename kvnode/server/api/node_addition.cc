@@ -131,6 +131,12 @@ Result<wire::NodeAddReply> AddNodes(Membership& membership, const wire::NodeAddR
                                     MapKeeper::TimePoint deadline) {
   ASSIGN_OR_RETURN(Member* const member, membership.Need());
   ASSIGN_OR_RETURN(const auto applicants, MeetApplicants(*member, request, deadline));
+  const auto has_old_directory = [member](const Applicant& each) {
+    return Member::HasOldDirectory(member->map().Get()->map(), each.identity);
+  };
+  if (!request.give_up_old_directory && std::ranges::any_of(applicants, has_old_directory)) {
+    RETURN_IF_ERROR(member->AwaitHeartbeats(deadline));
+  }
   const auto edit = [&](ClusterState& state) -> Result<bool> {
     const placement::ClusterMap before = state.map;
     bool any = false;
@@ -138,7 +144,7 @@ Result<wire::NodeAddReply> AddNodes(Membership& membership, const wire::NodeAddR
       ASSIGN_OR_RETURN(const bool changed, EnterApplicant(state, each, request));
       any = any || changed;
       // Checked last, so that another node with a member's id is not advised to take its place.
-      if (each.identity.cluster_id || request.give_up_old_directory) continue;
+      if (request.give_up_old_directory) continue;
       RETURN_IF_ERROR(
           member->CheckOldDirectoryIsSpare(before, each.identity, each.node.peer_address));
     }

@@ -126,9 +126,9 @@ Result<wire::IdentifyReply> Identify(const NodeFacts& facts, Membership& members
   reply.__set_clock_ms(facts.clock_ms());
   reply.__set_settings(facts.settings());
   reply.__set_directory(static_cast<int64_t>(facts.directory()));
-  if (!reply.__isset.cluster_id && membership.GivesUpOldDirectory()) {
-    reply.__set_gives_up_old_directory(true);
-  }
+  if (reply.__isset.cluster_id) return reply;
+  RETURN_IF_ERROR(membership.CheckIsStillEmpty(facts.node));
+  if (membership.GivesUpOldDirectory()) reply.__set_gives_up_old_directory(true);
   return reply;
 }
 

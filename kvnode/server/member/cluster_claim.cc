@@ -80,8 +80,9 @@ Status ClusterClaim::CheckMayFound() const {
   if (!IsBeingCalled()) return {};
   return Fail(ErrorCode::kUnavailable,
               "not creating a cluster, because a running cluster lists this node as a member; it "
-              "readmits the node once a majority is up. If that majority is lost, use `kvctl "
-              "cluster recover`. To abandon that cluster, stop its nodes first");
+              "readmits the node once a majority is up, or else `kvctl cluster add` on a member "
+              "says why not. If that majority is lost, use `kvctl cluster recover`. To abandon "
+              "that cluster, stop its nodes first");
 }
 
 Status ClusterClaim::CheckMayServe(const Member* member) const {

@@ -104,8 +104,13 @@ class Member : private cluster::PeerEvents {
   // kFormatMismatch: the cluster would not be of one mind with it; the message says in what.
   Status CheckNewcomer(const cluster::NewcomerIdentity& newcomer,
                        const std::string& peer_address) const;
-  // For the leader of the map. kConflict if `newcomer` is a member on an empty data directory, and
-  // its old one may be needed (cluster/readmission.h).
+  // Whether `newcomer` is a member on an empty data directory that has not given up its old one.
+  static bool HasOldDirectory(const placement::ClusterMap& map,
+                              const cluster::NewcomerIdentity& newcomer);
+  // Waits until every peer has been heard since the call, or is suspected. kDeadlineExceeded.
+  Status AwaitHeartbeats(TimePoint deadline) const;
+  // kConflict if that old directory may be needed (cluster/readmission.h). For the leader of the
+  // map, after AwaitHeartbeats: a peer that has just failed would still count as a replica.
   Status CheckOldDirectoryIsSpare(const placement::ClusterMap& map,
                                   const cluster::NewcomerIdentity& newcomer,
                                   const std::string& peer_address) const;

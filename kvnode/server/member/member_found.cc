@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <csignal>
 #include <set>
+#include <thread>
 #include <utility>
 
 #include "kvnode/base/logging.h"
@@ -28,7 +29,8 @@ using placement::ReplicaClass;
 
 constexpr char kFoundLog[] = "cluster";
 constexpr std::chrono::milliseconds kLeadersLookEvery{20};
-constexpr std::chrono::seconds kTakeBackWithin{5};
+constexpr std::chrono::seconds kTakeBackWithin{8};
+constexpr std::chrono::milliseconds kHeartbeatsLookEvery{50};
 // Whoever leads a slot has said so by then, several times.
 constexpr int64_t kGiveUpAfterNs = 10'000'000'000;
 
@@ -99,12 +101,32 @@ void Member::TakeBack(NodeId node, const client::Endpoint& endpoint) {
           reason);
 }
 
+bool Member::HasOldDirectory(const placement::ClusterMap& map,
+                             const cluster::NewcomerIdentity& newcomer) {
+  if (newcomer.cluster_id || newcomer.gives_up_old_directory) return false;
+  const placement::ClusterNode* const known = FindNode(map, newcomer.node);
+  return known != nullptr && known->directory != newcomer.directory;
+}
+
+Status Member::AwaitHeartbeats(TimePoint deadline) const {
+  const int64_t since_ns = parts_.clock.MonotonicNanos();
+  const auto is_awaited = [since_ns](const cluster::PeerState& peer) {
+    return peer.is_expected && !peer.IsSuspect() && peer.health.heard_at_ns < since_ns;
+  };
+  while (std::ranges::any_of(LastReport().peers, is_awaited)) {
+    if (std::chrono::steady_clock::now() >= deadline) {
+      return Fail(ErrorCode::kDeadlineExceeded,
+                  "cannot tell yet whether the other nodes are running; try again");
+    }
+    std::this_thread::sleep_for(kHeartbeatsLookEvery);
+  }
+  return {};
+}
+
 Status Member::CheckOldDirectoryIsSpare(const placement::ClusterMap& map,
                                         const cluster::NewcomerIdentity& newcomer,
                                         const std::string& peer_address) const {
-  const placement::ClusterNode* const known = FindNode(map, newcomer.node);
-  const bool replaces_directory = known != nullptr && known->directory != newcomer.directory;
-  if (!replaces_directory || newcomer.gives_up_old_directory) return {};
+  if (!HasOldDirectory(map, newcomer)) return {};
   MemberReport last = LastReport();
   cluster::PeerState& self = last.peers.emplace_back();
   self.node = NodeId(identity().node_id);
@@ -114,12 +136,12 @@ Status Member::CheckOldDirectoryIsSpare(const placement::ClusterMap& map,
     self.report = own_report_;
   }
   const bool is_placed = last.map_epoch == map.epoch && last.unplaced == 0U;
-  const Status spare = cluster::CheckOldDirectoryIsSpare(map, known->id, last.peers, is_placed);
+  const Status spare = cluster::CheckOldDirectoryIsSpare(map, newcomer.node, last.peers, is_placed);
   if (spare) return {};
   return Fail(ErrorCode::kConflict,
               fmt::format("its data directory is empty, and the old one may be needed because {}. "
-                          "Restart it on the old directory, or give that up for ever with `kvctl "
-                          "cluster add --give-up-old-directory {}`",
+                          "Restart it on the old directory. If that is lost, or the node never "
+                          "finished joining, run `kvctl cluster add --give-up-old-directory {}`",
                           spare.error().message, peer_address));
 }
 
@@ -128,6 +150,7 @@ Status Member::TryTakeBack(NodeId node, const client::Endpoint& endpoint) {
   ASSIGN_OR_RETURN(const auto newcomer, NewcomerAt(endpoint, map_.Get()->Find(node)->name));
   ASSIGN_OR_RETURN(const cluster::NewcomerIdentity identity, newcomer->Identify(deadline));
   if (identity.cluster_id || identity.node != node || identity.directory == 0) return {};
+  if (HasOldDirectory(map_.Get()->map(), identity)) RETURN_IF_ERROR(AwaitHeartbeats(deadline));
   bool is_new = false;
   const auto edit = [&](ClusterState& state) -> Result<bool> {
     RETURN_IF_ERROR(CheckNodeVersion(state.map, identity.version_max, "it"));

@@ -32,25 +32,30 @@ bool ShareHistory(const placement::ClusterMap& one, const placement::ClusterMap&
   });
 }
 
-// Creating or joining a cluster overwrites MAP and NODE, so `path` must not hold anyone's data.
-// An earlier attempt with the directory number of `own` may have left files.
-Status CheckIsUnused(const std::string& path, const NodeIdentity& own) {
-  const auto lock = store::OpenDirectory(path, store::IfMissing::kFail);
-  if (!lock) return lock.error().code == ErrorCode::kNotFound ? Status() : Fail(lock.error());
+// An attempt to join with the directory number of `own` may already have created files.
+Status CheckHasNoStore(const std::string& path, const NodeIdentity& own) {
+  // A concurrent attempt creates NODE before data.mdb, so they are read in the other order.
+  std::error_code ignored;
+  const bool has_store = std::filesystem::exists(path + "/data.mdb", ignored);
   ASSIGN_OR_RETURN(const auto found, FindIdentity(path, {"", own.node_id}));
-  if (found && found->directory == own.directory) return {};
-  if (found) {
+  if (found && found->directory != own.directory) {
     return Fail(ErrorCode::kFormatMismatch,
                 fmt::format("{} was empty when the node started, but now holds its data of cluster "
                             "{}; restart the node",
                             path, found->cluster_id));
   }
-  std::error_code ignored;
-  if (!std::filesystem::exists(path + "/data.mdb", ignored)) return {};
+  if (found || !has_store) return {};
   return Fail(ErrorCode::kFormatMismatch,
               fmt::format("{} has a data.mdb but no NODE file, so it is an embedded store or an "
                           "incomplete copy; set node.data_directory to an empty directory",
                           path));
+}
+
+// Creating or joining a cluster overwrites MAP and NODE, so `path` must not hold anyone's data.
+Status CheckIsUnused(const std::string& path, const NodeIdentity& own) {
+  const auto lock = store::OpenDirectory(path, store::IfMissing::kFail);
+  if (!lock) return lock.error().code == ErrorCode::kNotFound ? Status() : Fail(lock.error());
+  return CheckHasNoStore(path, own);
 }
 
 }  // namespace
@@ -105,6 +110,10 @@ void Membership::Stop() {
 uint64_t Membership::directory() const {
   const Member* const member = Get();
   return member == nullptr ? directory_ : member->identity().directory;
+}
+
+Status Membership::CheckIsStillEmpty(NodeId node) const {
+  return CheckHasNoStore(parts_.config.data_directory, {"", node.value(), directory_});
 }
 
 bool Membership::GivesUpOldDirectory() const {

@@ -58,6 +58,9 @@ class Membership {
   Member* Get() const { return member_.load(std::memory_order_acquire); }
   // NodeIdentity::directory. For a waiting node, the number that it will have if it is added.
   uint64_t directory() const;
+  // For a waiting node. kFormatMismatch if data has appeared in its directory, as when its disk is
+  // mounted late. Its peers must then not replace that directory in the map.
+  Status CheckIsStillEmpty(NodeId node) const;
   // As IdentifyReply.gives_up_old_directory.
   bool GivesUpOldDirectory() const;
   // kUnavailable: it waits.

@@ -84,6 +84,16 @@ TEST_F(ReadmissionTest, AKeyspaceThatIsBeingSplitStillHasItsOldReplicas) {
   EXPECT_FALSE(IsSpare(3));
 }
 
+TEST_F(ReadmissionTest, AWriteAtLevelOneMayHaveNoOtherCopy) {
+  placement::KeyspaceOptions& options = map_.keyspaces.front().options;
+  options.mode = placement::Mode::kEventual;
+  map_.eventual.current.replicas[KeyspaceId(1)] = 3;
+  for (PeerState& state : nodes_) state.report.eventual.map_epoch = map_.epoch;
+  EXPECT_TRUE(IsSpare(3));
+  options.consistency = placement::Consistency::kOne;
+  EXPECT_FALSE(IsSpare(3));
+}
+
 TEST_F(ReadmissionTest, EventualDataMustBeInPlace) {
   map_.keyspaces.front().options.mode = placement::Mode::kEventual;
   map_.eventual.current.replicas[KeyspaceId(1)] = 3;
