@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 from .connection import Connection
-from .errors import FormatMismatch
+from .errors import FormatMismatch, Unavailable
 from .node_list import Endpoint
 from .parallel import THREADS_MAX, run_parts
 from .retry import AttemptFailed
@@ -28,8 +28,9 @@ def _map_of(connection: Connection, deadline: float) -> Any:
     except AttemptFailed as failure:
         if connection.usable:
             return None
-        failure.elsewhere = True
-        raise
+        # The caller's own request was not sent, and may have time left for another node.
+        raise AttemptFailed(Unavailable(failure.error.message),
+                            elsewhere=True) from failure.__cause__
 
 
 def check_seeds_agree(connection: Connection, seeds: Sequence[Endpoint],

@@ -4,7 +4,7 @@
 if(METARING_ANALYSIS_ONLY)
   return()
 endif()
-foreach(test client read_cache ring zookeeper)
+foreach(test client read_cache ring seed_check zookeeper)
   add_test(NAME python_${test}_test
            COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/${test}_test.py)
   set_tests_properties(python_${test}_test PROPERTIES LABELS python TIMEOUT 600
