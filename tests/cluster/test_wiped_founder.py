@@ -6,6 +6,7 @@ import concurrent.futures
 import json
 import shutil
 import socket
+import ssl
 import time
 import urllib.error
 import urllib.request
@@ -16,6 +17,7 @@ from kv_wire import I64, UNAVAILABLE, Connection, Refused
 from library_client import LibraryClient
 from mount_harness import ClusterMount
 from node_harness import KVCTL
+from scripted_node import ScriptedNode, ttypes
 
 REFUSAL = 'the endpoints belong to different clusters'
 CLAIM = 'another cluster lists it as a member'
@@ -243,6 +245,19 @@ class CutOffFromOldPeers(FounderTest):
     def test_a_first_endpoint_in_no_cluster_does_not_hide_it(self):
         waiting = self.cluster.start_node(self)
         self.assert_refused([waiting.address, self.wiped.address, self.member.address])
+
+    def test_a_first_endpoint_that_withholds_its_map_does_not_hide_it(self):
+        def answer(method, _):
+            if method == 'cluster_map':
+                slow.closing.wait()
+            return getattr(ttypes, method.title().replace('_', '') + 'Reply')()
+
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(self.wiped.pki / 'node-1.crt', self.wiped.pki / 'node-1.key')
+        slow = ScriptedNode(answer, context=context, maps=True)
+        self.addCleanup(slow.close)
+        config = self.config_of([slow.address, self.member.address])
+        self.assertIn(REFUSAL, run(KVCTL, '--config', config, 'keyspace', 'list', status=1))
 
     def test_init_warns_that_unreachable_endpoints_may_have_a_cluster(self):
         waiting, closed = self.cluster.start_node(self), self.closed_port()

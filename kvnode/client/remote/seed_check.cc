@@ -8,6 +8,7 @@
 #include <chrono>
 #include <memory>
 #include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -66,26 +67,33 @@ Status CheckSeedsAgree(RemoteCluster& cluster, const NodeHello& hello,
   const NodeSetOptions& options = cluster.options().nodes;
   std::vector<Endpoint> seeds = cluster.nodes().seeds();
   if (!options.cluster_id.empty() || seeds.size() < 2) return {};
-  const auto is_alone = [](const ClusterMap& map) { return map.nodes.size() == 1; };
-  std::vector<ClusterMap> own;
-  if (!hello.cluster_id.empty()) {
+  std::string adopted = hello.cluster_id;
+  std::string name = hello.node_name;
+  bool is_alone = true;
+  if (!adopted.empty()) {
     const auto answering = cluster.nodes().Find(NodeId(static_cast<uint64_t>(hello.node_id)));
-    own = AskForMaps({&cluster.nodes()}, answering, deadline);
-    if (!is_alone(own.front())) return {};
+    const auto now = std::chrono::steady_clock::now();
+    const auto own = AskForMaps({&cluster.nodes()}, answering, now + (deadline - now) / 2);
+    if (own.front().nodes.size() > 1) return {};
+    is_alone = own.front().nodes.size() == 1;
   }
   seeds.resize(std::min(seeds.size(), kSeedsCheckedMax));
   ASSIGN_OR_RETURN(const std::vector<ClusterMap> maps, MapsOfSeeds(options, seeds, deadline));
   // If the first node is in no cluster, the client may adopt the cluster of any seed.
-  const std::vector<ClusterMap>& adopted = own.empty() ? maps : own;
-  const auto alone = std::ranges::find_if(adopted, is_alone);
-  if (alone == adopted.end()) return {};
+  if (adopted.empty()) {
+    const auto alone =
+        std::ranges::find_if(maps, [](const ClusterMap& map) { return map.nodes.size() == 1; });
+    if (alone == maps.end()) return {};
+    adopted = alone->cluster_id;
+    name = alone->nodes[0].name;
+  }
   for (size_t i = 0; i < seeds.size(); ++i) {
-    if (maps[i].cluster_id == alone->cluster_id || maps[i].nodes.size() < 2) continue;
+    if (maps[i].cluster_id == adopted || maps[i].nodes.size() < 2) continue;
     return Fail(ErrorCode::kFormatMismatch,
-                fmt::format("the endpoints belong to different clusters: {} is alone in cluster "
-                            "{}, but {} is in cluster {}; if that node lost its disk, stop it, set "
+                fmt::format("the endpoints belong to different clusters: {} is {}in cluster {}, "
+                            "but {} is in cluster {}; if that node lost its disk, stop it, set "
                             "node.start_alone to false, and start it on an empty data directory",
-                            Escaped(alone->nodes[0].name), Escaped(alone->cluster_id),
+                            Escaped(name), is_alone ? "alone " : "", Escaped(adopted),
                             seeds[i].ToString(), Escaped(maps[i].cluster_id)));
   }
   return {};

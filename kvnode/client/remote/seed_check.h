@@ -11,8 +11,9 @@
 
 namespace metaring::client {
 
-// kFormatMismatch: the client would adopt a cluster of one node, and a seed belongs to a different
-// cluster of several. `hello` is from the first node that answered. Silent seeds are ignored.
+// kFormatMismatch: the client would adopt a cluster of one node or of unknown size, and a seed
+// belongs to a different cluster of several. `hello` is from the first node that answered. Silent
+// seeds are ignored.
 Status CheckSeedsAgree(RemoteCluster& cluster, const NodeHello& hello,
                        RemoteCluster::TimePoint deadline);
 
