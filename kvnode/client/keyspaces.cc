@@ -15,7 +15,6 @@ namespace {
 
 constexpr char kPrefix[] = "keyspace/";
 constexpr char kDroppedPrefix[] = "dropped/";
-constexpr char kNextIdKey[] = "next_id";
 constexpr uint8_t kFormat = 2;
 constexpr uint8_t kFormatOfCompressionOnly = 1;
 constexpr uint8_t kFormatOfUnfinished = 3;  // the same as kFormat, then what it is filled from
@@ -119,9 +118,10 @@ Result<KeyspaceInfo> CreateKeyspace(Kv& system, const std::string& name,
   RETURN_IF_ERROR(ValidateKeyspaceOptions(options));
   const Bytes key = kPrefix + name;
   for (int attempt = 0; attempt < kAttemptsMax; ++attempt) {
-    ASSIGN_OR_RETURN(const auto next, system.Get(kNextIdKey));
+    ASSIGN_OR_RETURN(const auto next, system.Get(kNextKeyspaceIdKey));
     const int64_t id = next ? state::DecodeI64(next->value).value_or(1) : 1;
-    Compare id_compare{.kind = Compare::Kind::kAbsent, .key = kNextIdKey, .value = {}, .end = {}};
+    Compare id_compare{
+        .kind = Compare::Kind::kAbsent, .key = kNextKeyspaceIdKey, .value = {}, .end = {}};
     if (next) {
       id_compare.kind = Compare::Kind::kVersion;
       id_compare.version = next->version;
@@ -133,7 +133,7 @@ Result<KeyspaceInfo> CreateKeyspace(Kv& system, const std::string& name,
                             id_compare};
     transaction.then_ops = {
         {.kind = Op::Kind::kPut, .key = key, .value = EncodeKeyspace(keyspace)},
-        {.kind = Op::Kind::kPut, .key = kNextIdKey, .value = state::EncodeI64(id + 1)}};
+        {.kind = Op::Kind::kPut, .key = kNextKeyspaceIdKey, .value = state::EncodeI64(id + 1)}};
     ASSIGN_OR_RETURN(const TransactReply reply, system.Transact(transaction));
     if (reply.succeeded) return keyspace;
     if (reply.failed_compare == 0) {
@@ -219,7 +219,7 @@ Status ForgetUnnamed(Kv& system, KeyspaceId id) {
 Status RepairCatalog(Kv& system, const std::function<Result<bool>(KeyspaceId)>& has_keys) {
   RETURN_IF_ERROR(RemoveDamagedRecords(system));
   ASSIGN_OR_RETURN(const auto named, ListKeyspaces(system));
-  ASSIGN_OR_RETURN(const auto counter, system.Get(kNextIdKey));
+  ASSIGN_OR_RETURN(const auto counter, system.Get(kNextKeyspaceIdKey));
   int64_t next = counter ? state::DecodeI64(counter->value).value_or(1) : 1;
   for (const KeyspaceInfo& keyspace : named)
     next = std::max(next, int64_t{keyspace.id.value()} + 1);
@@ -234,7 +234,7 @@ Status RepairCatalog(Kv& system, const std::function<Result<bool>(KeyspaceId)>& 
         system.Put(kPrefix + name, EncodeKeyspace({name, id, VolumeKeyspaceOptions()})));
     next = std::max(next, number + 1);
   }
-  RETURN_IF_ERROR(system.Put(kNextIdKey, state::EncodeI64(next)));
+  RETURN_IF_ERROR(system.Put(kNextKeyspaceIdKey, state::EncodeI64(next)));
   return {};
 }
 

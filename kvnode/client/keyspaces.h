@@ -24,6 +24,9 @@
 
 namespace metaring::client {
 
+// Present from the creation of the first keyspace on.
+inline constexpr char kNextKeyspaceIdKey[] = "next_id";
+
 // The record of one, without its name.
 Bytes EncodeKeyspace(const KeyspaceInfo& keyspace);
 // kCorrupt; kFormatMismatch: this program cannot serve it.

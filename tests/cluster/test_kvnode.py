@@ -4,6 +4,7 @@
 import json
 import os
 import pathlib
+import shutil
 import signal
 import socket
 import ssl
@@ -106,6 +107,27 @@ class Lifecycle(NodeTest):
         run(KVCTL, 'keyspace', 'create', 'ks', *embedded)
         run(KVCTL, 'put', 'ks', 'key', 'value', *embedded)
         assert_refused('it is an embedded store')
+        self.assertEqual(run(KVCTL, 'get', 'ks', 'key', *embedded).strip(), 'value')
+
+    def test_a_log_without_the_other_files_is_refused(self):
+        node = self.node().start()
+        node.stop()
+        data = node.directory / 'data'
+        for name in 'NODE', 'data.mdb':
+            (data / name).unlink()
+        saved_map = (data / 'MAP').read_bytes()
+        self.assertIn('has log but no NODE file', node.refuse())
+        self.assertEqual((data / 'MAP').read_bytes(), saved_map)
+
+    def test_an_embedded_store_opens_with_the_files_that_an_older_kvnode_left(self):
+        node = self.node().start()
+        node.stop()
+        store = self.directory / 'store'
+        embedded = ('-e', f'embedded:{store}')
+        run(KVCTL, 'keyspace', 'create', 'ks', *embedded)
+        run(KVCTL, 'put', 'ks', 'key', 'value', *embedded)
+        for name in 'NODE', 'MAP':
+            shutil.copy(node.directory / 'data' / name, store)
         self.assertEqual(run(KVCTL, 'get', 'ks', 'key', *embedded).strip(), 'value')
 
     def test_a_nodes_directory_is_not_opened_as_an_embedded_store(self):

@@ -12,6 +12,7 @@
 #include "kvnode/client/embedded/salvage.h"
 #include "kvnode/client/keyspaces.h"
 #include "kvnode/client/volume_key.h"
+#include "kvnode/state/layout.h"
 #include "kvnode/state/log_time.h"
 
 namespace metaring::client {
@@ -215,6 +216,23 @@ Result<std::unique_ptr<EmbeddedForm>> Finish(Parts parts, Disk& disk, EmbeddedOp
   return form;
 }
 
+Result<bool> HasCatalog(const std::string& directory, store::StoreOptions options) {
+  options.reserve_bytes = 0;
+  options.value_files.is_detached = true;
+  ASSIGN_OR_RETURN(const auto store, store::OpenLmdbStore(directory, options));
+  ASSIGN_OR_RETURN(const auto view, store->NewView());
+  return view->Contains(
+      state::StoreKey({SlotId{0}, kSystemKeyspace}, state::KeyKind::kData, kNextKeyspaceIdKey));
+}
+
+// A kvnode before 0.3.0 that was started on an embedded store left a NODE file in it. A node's own
+// store never has a catalog.
+bool BelongsToNode(const std::string& directory, const store::StoreOptions& options) {
+  if (::access((directory + "/NODE").c_str(), F_OK) != 0) return false;
+  if (::access((directory + "/data.mdb").c_str(), F_OK) != 0) return true;
+  return !HasCatalog(directory, options).value_or(false);
+}
+
 Result<std::unique_ptr<EmbeddedForm>> OpenLocked(std::unique_ptr<store::Directory> locked,
                                                  const EmbeddedOptions& options, const Clock& clock,
                                                  OnDamage on_damage) {
@@ -243,7 +261,7 @@ Result<std::unique_ptr<EmbeddedForm>> OpenLocked(std::unique_ptr<store::Director
 Result<std::unique_ptr<Embedded>> OpenEmbedded(const std::string& directory,
                                                const EmbeddedOptions& options, const Clock& clock) {
   ASSIGN_OR_RETURN(auto locked, store::OpenDirectory(directory, options.if_missing));
-  if (::access((directory + "/NODE").c_str(), F_OK) == 0) {
+  if (BelongsToNode(directory, options.store)) {
     return Fail(ErrorCode::kFormatMismatch,
                 directory + " has a NODE file, so it belongs to a node; connect to that node");
   }

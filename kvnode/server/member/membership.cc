@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <filesystem>
 #include <system_error>
 #include <utility>
@@ -34,9 +35,12 @@ bool ShareHistory(const placement::ClusterMap& one, const placement::ClusterMap&
 
 // An attempt to join with the directory number of `own` may already have created files.
 Status CheckHasNoStore(const std::string& path, const NodeIdentity& own) {
-  // A concurrent attempt creates NODE before data.mdb, so they are read in the other order.
-  std::error_code ignored;
-  const bool has_store = std::filesystem::exists(path + "/data.mdb", ignored);
+  // A concurrent attempt creates NODE before these, so they are read in the other order.
+  static constexpr std::array kDataNames{"data.mdb", "log", "eventual"};
+  const auto* const data = std::ranges::find_if(kDataNames, [&](const char* name) {
+    std::error_code ignored;
+    return std::filesystem::exists(fmt::format("{}/{}", path, name), ignored);
+  });
   ASSIGN_OR_RETURN(const auto found, FindIdentity(path, {"", own.node_id}));
   if (found && found->directory != own.directory) {
     return Fail(ErrorCode::kFormatMismatch,
@@ -44,11 +48,11 @@ Status CheckHasNoStore(const std::string& path, const NodeIdentity& own) {
                             "{}; restart the node",
                             path, found->cluster_id));
   }
-  if (found || !has_store) return {};
+  if (found || data == kDataNames.end()) return {};
   return Fail(ErrorCode::kFormatMismatch,
-              fmt::format("{} has a data.mdb but no NODE file, so it is an embedded store or an "
+              fmt::format("{} has {} but no NODE file, so it is an embedded store or an "
                           "incomplete copy; set node.data_directory to an empty directory",
-                          path));
+                          path, *data));
 }
 
 // Creating or joining a cluster overwrites MAP and NODE, so `path` must not hold anyone's data.
