@@ -13,6 +13,7 @@
 #include "fusefs/meta/keys.h"
 #include "fusefs/ops/block_allocation.h"
 #include "kvnode/base/mutex.h"
+#include "kvnode/base/random.h"
 
 namespace metaring::fusefs {
 namespace {
@@ -525,8 +526,9 @@ Batch Removal(Bytes key, uint64_t version) {
   return removal;
 }
 
+// With the plain number as the seed, short names in neighbouring directories would collide.
 uint64_t NameHash(Ino parent, std::string_view name) {
-  return Xxh3(name, parent.value());
+  return Xxh3(name, Random(parent.value()).Next());
 }
 
 Result<Survey> TakeSurvey(const Context& ctx, const CheckOptions& options) {

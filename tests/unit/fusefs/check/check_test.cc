@@ -7,10 +7,12 @@
 
 #include <atomic>
 #include <functional>
+#include <set>
 #include <utility>
 
 #include "fusefs/check/printed_check.h"
 #include "fusefs/check/quota_admin.h"
+#include "fusefs/check/survey.h"
 #include "fusefs/meta/codec.h"
 #include "fusefs/meta/keys.h"
 #include "kvnode/client/passing_kv.h"
@@ -339,6 +341,16 @@ TEST_F(CheckTest, HeaderWithAnotherName) {
   header.name = "elsewhere";
   ASSERT_TRUE(fs_.kv().Put(keys::Header(directory_.inode.ino), EncodeDirectory(header)));
   ExpectFoundAndMended("does not match its directory entry");
+}
+
+TEST(NameHashTest, SimilarNamesInNeighbouringDirectoriesDiffer) {
+  std::set<uint64_t> hashes;
+  for (uint64_t parent = 1; parent <= 10; ++parent) {
+    for (int name = 100; name < 110; ++name) {
+      hashes.insert(NameHash(Ino(parent), std::to_string(name)));
+    }
+  }
+  EXPECT_EQ(hashes.size(), 100U);
 }
 
 TEST_F(CheckTest, EntryThatDoesNotDecode) {
