@@ -80,6 +80,8 @@ std::string Escaped(ByteView raw, size_t max = 128);
 
 // xxh3 of 64 bits (seed 0): the checksum of every stored format and the hash of every placement.
 uint64_t Xxh3(ByteView data);
+// The seed is only XORed into short data, so similar data with nearby seeds gives equal results.
+// Never make an id from a counter as the seed.
 uint64_t Xxh3(ByteView data, uint64_t seed);
 
 }  // namespace metaring

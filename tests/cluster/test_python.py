@@ -84,6 +84,14 @@ class Records(PythonTest):
         self.ks.put('ключ', 'значение')
         self.assertEqual(self.ks.get('ключ'.encode()).decode(), 'значение')
 
+    def test_large_values_of_similar_keys_stay_apart(self):
+        self.admin.keyspace_create('one-slot', placement=metaring.Placement.WHOLE)
+        keyspace = self.admin.keyspace('one-slot')
+        keys = [b'%d' % number for number in range(100, 150)]
+        for key in keys:
+            keyspace.put(key, key * 180_000)
+        self.assertEqual([key for key in keys if keyspace.get(key) != key * 180_000], [])
+
     def test_large_values_and_limits(self):
         value = os.urandom(16 << 20)
         self.ks.put('large', value)

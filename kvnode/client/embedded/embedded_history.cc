@@ -113,7 +113,7 @@ Status EmbeddedKv::ImportVersions(std::vector<KeyVersion>&& versions) {
   state::Restore restore{Terms(), std::move(versions), std::nullopt};
   KeyVersion& first = restore.versions.front();
   if (restore.versions.size() == 1 && first.value.size() > state::kStagedValueBytesMin) {
-    ASSIGN_OR_RETURN(restore.staged, Upload(first.key, std::exchange(first.value, {})));
+    ASSIGN_OR_RETURN(restore.staged, Upload(std::exchange(first.value, {})));
   }
   RETURN_IF_ERROR(Commit(restore, log::SpaceUse::kNormal));
   return {};

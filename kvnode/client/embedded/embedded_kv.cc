@@ -4,12 +4,18 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <random>
 
 #include "kvnode/base/logging.h"
 #include "kvnode/state/logged_values.h"
 #include "kvnode/state/read.h"
 
 namespace metaring::client {
+
+uint64_t EmbeddedCore::FirstUploadId() {
+  std::random_device device;
+  return uint64_t{device()} << 32 | device();
+}
 
 void EmbeddedCore::TruncateLog() {
   const uint64_t flushed = store.flushed();
@@ -73,7 +79,7 @@ Result<uint64_t> EmbeddedKv::Store(ByteView key, state::Encoded value,
   RETURN_IF_ERROR(state::ValidateRequestId(request_id));
   RETURN_IF_ERROR(CatchUp());
   if (value.value.size() > state::kStagedValueBytesMin) {
-    ASSIGN_OR_RETURN(const state::ChunkedHead head, Upload(key, value.value));
+    ASSIGN_OR_RETURN(const state::ChunkedHead head, Upload(value.value));
     const state::Publish publish{Bytes(key), value.codec, head, request_id, ttl_ms, Terms()};
     ASSIGN_OR_RETURN(const TransactReply published, Commit(publish, log::SpaceUse::kReserve));
     return published.version;
@@ -90,9 +96,9 @@ Result<uint64_t> EmbeddedKv::Store(ByteView key, state::Encoded value,
   return reply.version;
 }
 
-Result<state::ChunkedHead> EmbeddedKv::Upload(ByteView key, ByteView value) {
+Result<state::ChunkedHead> EmbeddedKv::Upload(ByteView value) {
   state::ChunkedHead head;
-  head.upload = Xxh3(key, static_cast<uint64_t>(core_.clock.WallNanos()) + ++core_.next_upload);
+  head.upload = core_.next_upload++;
   head.bytes = static_cast<uint32_t>(value.size());
   while (!value.empty()) {
     state::StageChunk chunk;

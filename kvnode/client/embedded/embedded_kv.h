@@ -36,7 +36,7 @@ struct EmbeddedCore {
   state::LogTimes log_times;
   const uint64_t truncate_every_bytes;
   std::atomic<bool> truncating{false};
-  std::atomic<uint64_t> next_upload{0};
+  std::atomic<uint64_t> next_upload{FirstUploadId()};
   Mutex pace_mutex;
   state::LogPace pace GUARDED_BY(pace_mutex);
   // Makes the directory one that may hold history and TTLs; null without a directory.
@@ -52,6 +52,9 @@ struct EmbeddedCore {
   std::map<KeyspaceId, NextTimer> next_timers GUARDED_BY(timers_mutex);
   CommitQueue queue;  // last: its thread uses the others
 
+  // Random, so that the ids of different processes do not overlap. Two values with one id would
+  // share their chunks.
+  static uint64_t FirstUploadId();
   // Lets go of the part of the log that the store has flushed, when it is worth a few file
   // operations.
   void TruncateLog();
@@ -88,7 +91,7 @@ class EmbeddedKv : public EncodedKv {
   Result<std::optional<TransactReply>> AnswerIfFailed(const Transaction& transaction);
   Result<uint64_t> Store(ByteView key, state::Encoded value,
                          const std::optional<RequestId>& request_id, int64_t ttl_ms);
-  Result<state::ChunkedHead> Upload(ByteView key, ByteView value);
+  Result<state::ChunkedHead> Upload(ByteView value);
 
   // The time alone, since the policy is in the store. Empty until the directory is extended.
   state::WriteTerms Terms() const;

@@ -270,7 +270,7 @@ Result<uint64_t> ReplicatedKv::Put(ByteView key, state::Encoded value,
   ASSIGN_OR_RETURN(const LeasePass leases, PassLeases(slot, key, claim));
   const WriteGate::Pass pass = parts_.gate.Enter(info_.id);
   if (value.value.size() > state::kStagedValueBytesMin) {
-    ASSIGN_OR_RETURN(const state::ChunkedHead head, Upload(slot, key, value.value));
+    ASSIGN_OR_RETURN(const state::ChunkedHead head, Upload(slot, value.value));
     const state::Publish publish{Bytes(key), value.codec, head, request_id, ttl_ms, Terms()};
     ASSIGN_OR_RETURN(const TransactReply published,
                      Write(slot, publish, log::SpaceUse::kReserve, leases.proof()));
@@ -289,9 +289,14 @@ Result<uint64_t> ReplicatedKv::Put(ByteView key, state::Encoded value,
   return reply.version;
 }
 
-Result<state::ChunkedHead> ReplicatedKv::Upload(SlotId slot, ByteView key, ByteView value) const {
+// Consecutive ids keep the chunks of a file in few pages of the store. All fit a positive i64.
+uint64_t ReplicatedKv::NewUploadIds(size_t count) const {
+  return 1 + parts_.seed / 4 + parts_.uploads.fetch_add(count);
+}
+
+Result<state::ChunkedHead> ReplicatedKv::Upload(SlotId slot, ByteView value) const {
   state::ChunkedHead head;
-  head.upload = Xxh3(key, parts_.seed + ++parts_.uploads);
+  head.upload = NewUploadIds(1);
   head.bytes = static_cast<uint32_t>(value.size());
   for (size_t from = 0; from < value.size(); from += kChunksAtATime * state::kChunkBytes) {
     const ByteView some = value.substr(from, kChunksAtATime * state::kChunkBytes);
@@ -348,8 +353,7 @@ Result<uint64_t> ReplicatedKv::StageValues(state::StageRequest request) const {
     return Fail(ErrorCode::kNoSpace,
                 "the node is too full to stage values; send them in ordinary transactions");
   }
-  // Consecutive ids keep the chunks of a file in few pages of the store. All fit a positive i64.
-  const uint64_t first = 1 + parts_.seed / 4 + parts_.uploads.fetch_add(request.values.size());
+  const uint64_t first = NewUploadIds(request.values.size());
   std::vector<Bytes> commands;
   commands.push_back(Encode(
       slot, state::StageValues{first, std::move(request.values), std::move(request.dropped)}));

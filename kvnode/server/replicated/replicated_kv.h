@@ -147,8 +147,10 @@ class ReplicatedKv {
   Result<bool> DeleteOnce(ByteView key, const std::optional<state::RequestId>& request_id,
                           lease::Claim* claim) const;
   Status RequireStaging() const;
+  // The first of `count` unused ids. Two values with one id would share their chunks.
+  uint64_t NewUploadIds(size_t count) const;
   // Stages the chunks of a large value.
-  Result<state::ChunkedHead> Upload(SlotId slot, ByteView key, ByteView value) const;
+  Result<state::ChunkedHead> Upload(SlotId slot, ByteView value) const;
   // Waits a while for room, since nothing of a value is there before its end. `encode` makes the
   // commands, for each attempt anew, which few need: so no copy of them is kept.
   using EncodeChunks = std::function<std::vector<Bytes>()>;

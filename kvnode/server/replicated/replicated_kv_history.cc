@@ -275,7 +275,7 @@ Status ReplicatedKv::ImportVersions(std::vector<state::KeyVersion> versions) con
   state::Restore restore{Terms(), std::move(versions), std::nullopt};
   state::KeyVersion& first = restore.versions.front();
   if (restore.versions.size() == 1 && first.value.size() > state::kStagedValueBytesMin) {
-    ASSIGN_OR_RETURN(restore.staged, Upload(slot, first.key, std::exchange(first.value, {})));
+    ASSIGN_OR_RETURN(restore.staged, Upload(slot, std::exchange(first.value, {})));
   }
   auto applied =
       Propose(slot, {state::EncodeCommand(ScopeOf(slot), 0, restore)}, log::SpaceUse::kNormal);

@@ -154,6 +154,20 @@ TEST_P(EmbeddedTest, LargeValuesGoThroughWhole) {
   EXPECT_EQ(over.error().code, ErrorCode::kInvalidArgument);
 }
 
+// The clock stands still here, also across the restart.
+TEST_P(EmbeddedTest, LargeValuesOfSimilarKeysStayApart) {
+  const auto value_of = [](char digit) { return Bytes(state::kStagedValueBytesMin + 1, digit); };
+  for (char digit = '0'; digit <= '9'; ++digit) {
+    if (digit == '5') Reopen();
+    ASSERT_TRUE(kv_->Put(Bytes("10") + digit, value_of(digit)));
+  }
+  for (char digit = '0'; digit <= '9'; ++digit) {
+    const auto record = kv_->Get(Bytes("10") + digit);
+    ASSERT_TRUE(record && *record);
+    EXPECT_TRUE((*record)->value == value_of(digit)) << digit;
+  }
+}
+
 TEST_P(EmbeddedTest, LongKeysKeepTheirOrder) {
   std::vector<Bytes> keys = {Bytes(400, 'a'),
                              Bytes(511, 'a'),
