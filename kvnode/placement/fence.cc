@@ -22,9 +22,12 @@ Result<bool> FenceLost(ClusterMap& map, const std::vector<NodeId>& lost) {
     any = any || node->state != NodeState::kRemoved;
   }
   if (!any) return false;
-  const bool holder_left = std::any_of(map.nodes.begin(), map.nodes.end(), [&](const auto& node) {
+  const auto holders = std::ranges::count_if(map.nodes, [&](const ClusterNode& node) {
     return node.weight > 0 && node.state < NodeState::kLeaving &&
            std::count(lost.begin(), lost.end(), node.id) == 0;
+  });
+  const bool are_too_few = std::ranges::any_of(map.keyspaces, [&](const KeyspaceInfo& keyspace) {
+    return keyspace.options.replicas > holders;
   });
   // Without the map's majority nobody can cancel a removal or raise a weight, so do it here.
   for (ClusterNode& node : map.nodes) {
@@ -32,7 +35,8 @@ Result<bool> FenceLost(ClusterMap& map, const std::vector<NodeId>& lost) {
       continue;
     }
     node.out = false;
-    if (holder_left) continue;
+    if (are_too_few && node.state == NodeState::kLeaving) node.state = NodeState::kUp;
+    if (holders > 0) continue;
     node.state = NodeState::kUp;
     if (node.weight == 0) node.weight = kWeightDefault;
   }

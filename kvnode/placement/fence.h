@@ -19,10 +19,11 @@ inline constexpr uint32_t kFenceKeyspaceIdSkip = 1000;
 inline constexpr uint32_t kFenceClassIdSkip = 64;
 
 // Marks the nodes as removed and gives their slots to the others, which must all be running. If
-// none of the others takes slots, all of them do from now on. No class waits for its founders any
-// more; the recovery creates the groups that are missing. Returns false if all the nodes are
-// removed already; an empty list always starts a new recovery. kInvalidArgument for an unknown
-// node, with the map unchanged.
+// none of the others takes slots, all of them do from now on. Removals are cancelled if they would
+// leave fewer nodes than a keyspace has replicas. No class waits for its founders any more; the
+// recovery creates the groups that are missing. Returns false if all the nodes are removed already;
+// an empty list always starts a new recovery. kInvalidArgument for an unknown node, with the map
+// unchanged.
 Result<bool> FenceLost(ClusterMap& map, const std::vector<NodeId>& lost);
 
 }  // namespace metaring::placement
