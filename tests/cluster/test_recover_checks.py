@@ -40,6 +40,15 @@ class Checks(RecoverTest):
         self.lose(3)
         self.assertIn(b'any age', self.kvctl('cluster', 'recover', '--lost', '3', '--dry-run'))
 
+    def test_a_removal_that_would_leave_too_few_nodes_is_cancelled(self):
+        self.start()
+        self.create('ks', keys=10)
+        self.await_voters(3)
+        self.lose(3)
+        self.kvctl('cluster', 'remove', 2, '--force', '--yes')
+        report = self.kvctl('cluster', 'recover', '--lost', '3', '--dry-run')
+        self.assertIn(b'The removal of node 2 is cancelled', report)
+
     def test_a_transaction_whose_coordinator_is_lost_is_aborted(self):
         self.start()
         keyspace = self.create('ks', '--replicas', 1)

@@ -20,6 +20,7 @@
 #include "kvnode/ctl/declare.h"
 #include "kvnode/ctl/exit_status.h"
 #include "kvnode/ctl/store_access.h"
+#include "kvnode/placement/fence.h"
 
 namespace metaring::ctl {
 namespace {
@@ -104,6 +105,20 @@ nlohmann::json RecoveryJson(const RecoverySurvey& survey, const std::vector<Node
   return report;
 }
 
+std::string CancelledRemovalsText(const placement::ClusterMap& map,
+                                  const std::vector<NodeId>& lost) {
+  placement::ClusterMap fenced = map;
+  if (!placement::FenceLost(fenced, lost)) return "";
+  std::string text;
+  for (const placement::ClusterNode& node : map.nodes) {
+    if (node.state != placement::NodeState::kLeaving) continue;
+    if (placement::FindNode(fenced, node.id)->state != placement::NodeState::kUp) continue;
+    text += fmt::format("The removal of node {} is cancelled: too few nodes would remain.\n",
+                        node.id.value());
+  }
+  return text.empty() ? text : "\n" + text;
+}
+
 std::string RecoveryText(const RecoverySurvey& survey, const std::vector<NodeId>& lost,
                          const RecoveryPlan& plan) {
   std::string text;
@@ -151,7 +166,7 @@ std::string RecoveryText(const RecoverySurvey& survey, const std::vector<NodeId>
         "missing.\n",
         survey.map.epoch);
   }
-  return text;
+  return text + CancelledRemovalsText(survey.map, lost);
 }
 
 Status CheckNeed(const RecoveryPlan& plan, const std::vector<NodeId>& lost) {

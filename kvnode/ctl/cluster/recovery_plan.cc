@@ -225,6 +225,16 @@ class RecoveryPlanner {
     return parent.HoldsUnsplit(of.id) ? &parent : nullptr;
   }
 
+  // Whether a lost node is an incoming replica, or a former one that may not have handed over.
+  bool LosesOtherHolder(KeyspaceId keyspace, SlotId slot) const {
+    if (!map_.eventual.strays) return !repeated_;
+    std::vector<NodeId> holders = eventual_.Of(keyspace, slot).next;
+    if (map_.eventual.strays->Contains(keyspace, slot)) {
+      holders.append_range(map_.eventual.strays->Find(keyspace)->at(slot));
+    }
+    return std::ranges::any_of(holders, [&](NodeId id) { return !eventual_nodes_.contains(id); });
+  }
+
   // A write at level one may have been on any lost replica alone. A survivor that has lost its data
   // and is not refilled yet is no copy.
   Loss LossOfEventualSlot(KeyspaceId keyspace, uint32_t number) const {
@@ -236,7 +246,7 @@ class RecoveryPlanner {
              !survivor->second.unfilled.Contains(keyspace, slot);
     }));
     if (left == 0) return Loss::kEverything;
-    if (left < replicas.size()) return Loss::kRecentWrites;
+    if (left < replicas.size() || LosesOtherHolder(keyspace, slot)) return Loss::kRecentWrites;
     return repeated_ ? Loss::kUnknown : Loss::kNone;
   }
 

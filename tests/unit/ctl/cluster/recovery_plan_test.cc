@@ -8,6 +8,7 @@
 
 #include "kvnode/placement/cluster_version.h"
 #include "kvnode/placement/dedicated_class.h"
+#include "kvnode/placement/eventual_move.h"
 #include "kvnode/placement/fence.h"
 #include "tests/unit/placement/maps.h"
 
@@ -78,6 +79,29 @@ TEST_F(RecoveryPlanTest, AnEventualSlotNeedsEnoughIntactSurvivors) {
   wiped[NodeId(2)] = wiped[NodeId(3)] = wiped[NodeId(1)];
   EXPECT_EQ(PlanRecovery(map, Ids({4, 5}), lists, wiped).keyspaces.at(0).worst(),
             Loss::kEverything);
+}
+
+TEST_F(RecoveryPlanTest, AnIncomingOrFormerEventualReplicaMayHaveTheOnlyCopy) {
+  const KeyspaceId id(1);
+  map.keyspaces = {{"ks", id, {.mode = placement::Mode::kEventual, .replicas = 1}}};
+  const auto layout_on = [&](uint64_t node) {
+    placement::EventualLayout layout = placement::WantedLayout(map);
+    layout.tokens.at(0).node = NodeId(node);
+    return layout;
+  };
+  map.eventual.current = layout_on(1);
+  EXPECT_EQ(Verdict(), Loss::kRecentWrites);  // former replicas are not tracked
+  map.eventual.strays.emplace();
+  EXPECT_EQ(Verdict(), Loss::kNone);
+
+  map.eventual.next = layout_on(2);
+  EXPECT_EQ(Verdict(), Loss::kNone);
+  map.eventual.next = layout_on(3);
+  EXPECT_EQ(Verdict(), Loss::kRecentWrites);
+
+  map.eventual.next.reset();
+  map.eventual.strays->Add(id, {{SlotId(0), Ids({3})}});
+  EXPECT_EQ(Verdict(), Loss::kRecentWrites);
 }
 
 TEST_F(RecoveryPlanTest, TheLaterTermWinsOverTheLongerLog) {
