@@ -4,7 +4,7 @@
 # Between choosing a port and the node listening on it, `kvctl dev up` must keep other programs
 # from getting it. kvctl starts the kvnode next to it, so the test puts a script there that acts as
 # such a program before it starts the real node.
-"""The ports of `kvctl dev up`."""
+"""The ports of `kvctl dev up`, and its restarts."""
 
 import json
 import pathlib
@@ -59,6 +59,21 @@ class DevPorts(ClusterTest):
         run(KVCTL, 'dev', 'down', *where)
         shutil.rmtree(self.directory / 'dev/node-1')
         self.assertIn('node-2', run(KVCTL, 'dev', 'status', *where, status=None))
+
+    def test_a_node_that_waits_for_its_old_directory_does_not_fail_the_start(self):
+        self.up(KVCTL, 3)
+        dev = self.directory / 'dev'
+        kvctl = (KVCTL, '--config', dev / 'kvctl.toml')
+        run(*kvctl, 'keyspace', 'create', 'ks', '--replicas', 1, '--placement', 'whole')
+        run(*kvctl, 'put', 'ks', 'key', 'value')
+        run(KVCTL, 'dev', 'down', '--dir', dev)
+        (dev / 'node-2/data').rename(self.directory / 'away')
+        self.assertIn('--give-up-old-directory', run(KVCTL, 'dev', 'up', '--dir', dev))
+        run(KVCTL, 'dev', 'down', '--dir', dev)
+        shutil.rmtree(dev / 'node-2/data', ignore_errors=True)
+        (self.directory / 'away').rename(dev / 'node-2/data')
+        run(KVCTL, 'dev', 'up', '--dir', dev)
+        self.assertEqual(run(*kvctl, 'get', 'ks', 'key').strip(), 'value')
 
 
 if __name__ == '__main__':

@@ -124,7 +124,21 @@ Result<client::ClusterMap> SetUpCluster(const client::RemoteOptions& options,
                     Escaped(node.peer_address)));
     return {};
   };
-  RETURN_IF_ERROR(TakeIn(options, map, addresses, client::GiveUpOldDirectory::kNo, report));
+  const auto take_in = [&](std::span<const std::string> some) {
+    return TakeIn(options, map, some, client::GiveUpOldDirectory::kNo, report);
+  };
+  if (const Status all_taken = take_in(addresses); !all_taken) {
+    if (!wanted.members_may_wait || all_taken.error().code != ErrorCode::kConflict) {
+      return Fail(all_taken.error());
+    }
+    for (const std::string& address : addresses) {
+      const Status taken = take_in({&address, 1});
+      if (taken) continue;
+      const bool waits = taken.error().code == ErrorCode::kConflict && HasPeer(map, address);
+      if (!waits) return Fail(taken.error());
+      say(taken.error().message);
+    }
+  }
   if (wanted.peer_addresses.empty()) return map;
   ASSIGN_OR_RETURN(const client::RemoteOptions all, OptionsOfMap(options, map));
   ASSIGN_OR_RETURN(const auto cluster, client::RemoteCluster::Open(all));

@@ -25,6 +25,8 @@ struct ClusterSetup {
   // Whether a cluster that is there already with another one is refused.
   bool ring_size_must_match = true;
   std::optional<uint32_t> cluster_version{};  // nothing: the highest that the founder supports
+  // Whether a member that waits for its old directory is only reported, instead of being an error.
+  bool members_may_wait = false;
 };
 
 // Told what is done, a line each.

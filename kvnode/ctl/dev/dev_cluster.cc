@@ -258,6 +258,7 @@ Status DevCluster::Join(const std::vector<DevNode>& nodes, const DevWish& wish,
   for (const DevNode& node : nodes) wanted.peer_addresses.push_back(node.peer_endpoint);
   wanted.ring_size = wish.ring_size;
   wanted.ring_size_must_match = false;
+  wanted.members_may_wait = true;
   ASSIGN_OR_RETURN(const client::ClusterMap map, SetUpCluster(options, wanted, say));
   if (const std::string note = NoteOnRing(map.ring_size, nodes.size()); !note.empty()) say(note);
   ASSIGN_OR_RETURN(const auto cluster, client::RemoteCluster::Open(options));
