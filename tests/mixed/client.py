@@ -24,6 +24,7 @@ _QUIET_TIMEOUT_SECONDS = 60.0
 # Short ones end in unknown outcomes, and long ones in retries that succeed.
 _FAULT_TIMEOUTS_SECONDS = (0.5, 2.0, 10.0)
 _PAUSE_SECONDS = 0.15
+_REST_SECONDS_MAX = 0.5
 
 
 class Setting(NamedTuple):
@@ -69,6 +70,8 @@ def recording(write: Write) -> Iterator[None]:
 class Client:
     """One thread. It is created before the fork, and connects at its first step."""
 
+    quiet_rest_seconds_max = _REST_SECONDS_MAX
+
     def __init__(self, setting: Setting, kind: str, name: str) -> None:
         self.kind = kind
         self.name = name
@@ -97,11 +100,21 @@ class Client:
                 if self.step() is not False:
                     self.progress.operations += 1
                     self.progress.succeeded_at = max(self.progress.succeeded_at, began)
-            # Pausing as long as the step took lowers the load on slow programs.
-            time.sleep(min(time.monotonic() - began, 0.5) + self.chance.uniform(0, _PAUSE_SECONDS))
+            self._rest(time.monotonic() - began)
         with self.judging_errors():
             self.finish()
         self.progress.stopped = True
+
+    def _rest(self, step_seconds: float) -> None:
+        """Pauses as long as the step took, which lowers the load on slow programs.
+
+        A step that met a fault says nothing about the load, so the pause after it is short.
+        """
+        end = time.monotonic() + min(step_seconds, self.quiet_rest_seconds_max)
+        time.sleep(min(step_seconds, _REST_SECONDS_MAX) + self.chance.uniform(0, _PAUSE_SECONDS))
+        while (time.monotonic() < end and self.phase() == QUIET and
+               self.board.shared.stage == Stage.WORK):
+            time.sleep(_PAUSE_SECONDS)
 
     @contextlib.contextmanager
     def judging_errors(self) -> Iterator[None]:

@@ -16,6 +16,10 @@ _LOG_MARGIN_SECONDS = 1.5
 
 
 class FileClient(Client):
+    # An append to a shared log waits about four commit times for each other appender. Under TSan a
+    # commit can take over a second, so busier clients would exceed the mounts' `op_timeout`.
+    quiet_rest_seconds_max = 10.0
+
     def __init__(self, setting: Setting, access: Access, role: str) -> None:
         super().__init__(setting, access.kind, f'{role}-{access.name}')
         self.access = access
