@@ -39,8 +39,6 @@ void HandleWrite(fuse_req_t raw, fuse_ino_t ino, const char* data, size_t size, 
   Call call(raw);
   if (offset < 0) {
     call.reply.Errno(EINVAL);
-  } else if (offset > kFileBytesMax - static_cast<off_t>(size)) {
-    call.reply.Errno(EFBIG);
   } else if (const Status written = call.filesystem.content().Write(
                  call.request, AccessOf(call, ino, *file), offset, {data, size})) {
     call.reply.Written(size);

@@ -376,6 +376,25 @@ void KernelPages::NoteWrite(const Request& request, Ino ino, int64_t end) {
   });
 }
 
+// Linux 6.1 marks those pages invalid itself, but 7.3 does not (fuse_send_write_pages in
+// fs/fuse/file.c). A last page that was not cached and is filled only in part stays locked until
+// the reply. It is invalid anyway, but looks like a slow drop, so that wait is short.
+void KernelPages::DropFailedWrite(Ino ino, Span written) {
+  constexpr std::chrono::milliseconds kLastPageWaitMax{20};
+  const int64_t page_bytes = parts_.options.page_bytes;
+  const auto drop = [&](int64_t begin, int64_t end, std::chrono::nanoseconds timeout) {
+    if (begin == end) return true;
+    const auto send = [this, ino, begin, end] { parts_.kernel.DropPages(ino, begin, end - begin); };
+    return parts_.invalidator.Await(parts_.invalidator.Queue(send), timeout);
+  };
+  const int64_t last_page = written.end - written.end % page_bytes;
+  const bool has_dropped_others =
+      drop(written.begin - written.begin % page_bytes, last_page, Invalidator::kWaitMax);
+  if (drop(last_page, written.end, kLastPageWaitMax) && has_dropped_others) return;
+  // The next read waits for a drop.
+  parts_.inodes.WithPages(ino, [](PageState& pages) { pages.Suspect(); });
+}
+
 void KernelPages::NoteDirectWrite(Ino ino, int64_t end) {
   if (!IsMappable(ino)) {
     // Otherwise the next read waits for the drop.

@@ -3,7 +3,7 @@
 // KernelPages: keeps the pages and the size that the kernel caches of a file on a cluster volume
 // current. cache/page_state.h and cache/tail_guards.h explain the kernel's behaviour.
 //
-// On an embedded volume every change goes through the kernel, and all of this does nothing.
+// On an embedded volume every change goes through the kernel, so only failed writes need care.
 #ifndef METARING_FUSEFS_VFS_COHERENCE_KERNEL_PAGES_H_
 #define METARING_FUSEFS_VFS_COHERENCE_KERNEL_PAGES_H_
 
@@ -91,6 +91,8 @@ class KernelPages {
   // Before and after a change of content that the kernel applies to its pages and its size.
   void NoteWriteBegins(Ino ino, Span written);
   void NoteWrite(const Request& request, Ino ino, int64_t end);
+  // Before the error reply to a write that the kernel has copied into its pages.
+  void DropFailedWrite(Ino ino, Span written);
   // After a write that bypassed the pages, and before the kernel raises its size to `end`.
   void NoteDirectWrite(Ino ino, int64_t end);
   // What may be stored of dirty pages that the kernel writes back.

@@ -353,6 +353,8 @@ Status Content::Write(const Request& request, const Access& access, int64_t offs
   if (access.is_mapping) ++page_writes_begun_;
   Status status = AdmitAndWrite(request, access, offset, data);
   if (access.is_mapping) ++page_writes_ended_;
+  if (!status && !access.is_mapping && !BypassesPages(access))
+    parts_.pages.DropFailedWrite(access.ino, {offset, offset + std::ssize(data)});
   return status;
 }
 
@@ -380,6 +382,8 @@ bool Content::AwaitPageWrites(std::chrono::nanoseconds timeout) const {
 
 Status Content::AdmitAndWrite(const Request& request, const Access& access, int64_t offset,
                               ByteView data) {
+  if (offset > kFileBytesMax - std::ssize(data))
+    return Fail(ErrorCode::kFileTooBig, "the file would exceed the maximum size of 128 TiB");
   const Ino ino = access.ino;
   ASSIGN_OR_RETURN(const auto admission, AdmitWrite(request, access, offset, data));
   const int64_t end = offset + std::ssize(data);
