@@ -42,7 +42,7 @@ class RefusedWrites(QuotaTest):
 
     def test_reads_return_the_old_bytes(self):
         spans = [(0, 50 * PAGE), (10, 50 * PAGE + 10), (PAGE, 3 * PAGE + 10),
-                 (2 * PAGE + 50, 3 * PAGE - 10)]
+                 (2 * PAGE + 50, 3 * PAGE - 10), (2 * PAGE + 50, 3 * PAGE)]
         for directory in self.directories():
             for span in spans:
                 descriptor = self.cached_file(directory)

@@ -415,6 +415,7 @@ Result<Bytes> SimKernel::ReadAll(const Descriptor& file) {
 }
 
 // fuse_perform_write, for a part of one page. A page that is not valid stays locked meanwhile.
+// A valid one keeps the bytes of a failed write, as in Linux 7.3.
 Status SimKernel::WritePages(const Descriptor& file, int64_t offset, ByteView data) {
   CachedInode& inode = *file.inode;
   const int64_t page = offset / kSimPageBytes;
@@ -429,7 +430,6 @@ Status SimKernel::WritePages(const Descriptor& file, int64_t offset, ByteView da
   Status written = Call(file.pid, inode.ino, [&](const vfs::Request& request) {
     return filesystem_->content().Write(request, file.access, offset, data);
   });
-  if (!written) inode.pages.erase(page);
   if (!is_valid) inode.locked_pages.erase(page);
   unlocked_.NotifyAll();
   return written;

@@ -383,14 +383,16 @@ void KernelPages::DropFailedWrite(Ino ino, Span written) {
   constexpr std::chrono::milliseconds kLastPageWaitMax{20};
   const int64_t page_bytes = parts_.options.page_bytes;
   const auto drop = [&](int64_t begin, int64_t end, std::chrono::nanoseconds timeout) {
-    if (begin == end) return true;
+    if (begin >= end) return true;
     const auto send = [this, ino, begin, end] { parts_.kernel.DropPages(ino, begin, end - begin); };
     return parts_.invalidator.Await(parts_.invalidator.Queue(send), timeout);
   };
-  const int64_t last_page = written.end - written.end % page_bytes;
-  const bool has_dropped_others =
-      drop(written.begin - written.begin % page_bytes, last_page, Invalidator::kWaitMax);
-  if (drop(last_page, written.end, kLastPageWaitMax) && has_dropped_others) return;
+  const int64_t first_page = written.begin - written.begin % page_bytes;
+  const int64_t last_page = (written.end - 1) / page_bytes * page_bytes;
+  const bool fills_last_page = written.begin <= last_page && written.end == last_page + page_bytes;
+  const int64_t unlocked_end = fills_last_page ? written.end : last_page;
+  const bool has_dropped_others = drop(first_page, unlocked_end, Invalidator::kWaitMax);
+  if (drop(unlocked_end, written.end, kLastPageWaitMax) && has_dropped_others) return;
   // The next read waits for a drop.
   parts_.inodes.WithPages(ino, [](PageState& pages) { pages.Suspect(); });
 }
