@@ -378,9 +378,10 @@ void KernelPages::NoteWrite(const Request& request, Ino ino, int64_t end) {
 
 // Linux 6.1 marks those pages invalid itself, but 7.3 does not (fuse_send_write_pages in
 // fs/fuse/file.c). A last page that was not cached and is filled only in part stays locked until
-// the reply. It is invalid anyway, but looks like a slow drop, so that wait is short.
+// the reply. It is invalid anyway, but looks like a slow drop. So the wait for it is short if its
+// bytes lie beyond the end of the file, where no read finds them.
 void KernelPages::DropFailedWrite(Ino ino, Span written) {
-  constexpr std::chrono::milliseconds kLastPageWaitMax{20};
+  constexpr std::chrono::milliseconds kBeyondEndWaitMax{20};
   const int64_t page_bytes = parts_.options.page_bytes;
   const auto drop = [&](int64_t begin, int64_t end, std::chrono::nanoseconds timeout) {
     if (begin >= end) return true;
@@ -392,8 +393,11 @@ void KernelPages::DropFailedWrite(Ino ino, Span written) {
   const bool fills_last_page = written.begin <= last_page && written.end == last_page + page_bytes;
   const int64_t unlocked_end = fills_last_page ? written.end : last_page;
   const bool has_dropped_others = drop(first_page, unlocked_end, Invalidator::kWaitMax);
-  if (drop(unlocked_end, written.end, kLastPageWaitMax) && has_dropped_others) return;
-  // The next read waits for a drop.
+  const auto file = parts_.files.Find(ino);
+  const bool is_beyond_end = file && std::max(written.begin, last_page) >= file->Attributes().size;
+  const auto last_wait_max = is_beyond_end ? kBeyondEndWaitMax : Invalidator::kWaitMax;
+  if (drop(unlocked_end, written.end, last_wait_max) && has_dropped_others) return;
+  // Under leases, the next read waits for a drop.
   parts_.inodes.WithPages(ino, [](PageState& pages) { pages.Suspect(); });
 }
 

@@ -8,7 +8,6 @@
 #include <sys/stat.h>
 
 #include <atomic>
-#include <memory>
 #include <utility>
 
 #include "fusefs/mount/kernel/thread_scheduler.h"
@@ -103,20 +102,13 @@ TEST_F(GrowingFile, AReadAndAnOpenFailRatherThanUseTheOldSize) {
   invalidator_.Stop();
 }
 
-TEST_F(GrowingFile, AReadDropsThePagesIfAFailedWriteCouldNot) {
-  fiber::Baton page_unlocked;
-  kernel_.told = [&, is_first = std::make_shared<std::atomic<bool>>(true)](Ino, Stale) {
-    if (is_first->exchange(false)) return page_unlocked.Wait();
+// Without leases, the kernel reads a cached page without any request.
+TEST_F(GrowingFile, AFailedOverwriteWaitsForASlowDropOfItsLastPage) {
+  kernel_.told = [this](Ino, Stale) {
+    fiber::SleepFor(std::chrono::milliseconds(50));
     ++drops_;
   };
-  pages_.DropFailedWrite(inode_.ino, {1, options_.page_bytes});
-  page_unlocked.Post();
-  while (!invalidator_.is_idle()) fiber::SleepFor(Invalidator::kPollEvery);
-  EXPECT_EQ(drops_, 0);
-  // Whether or not it waits long enough, it asks for a drop.
-  static_cast<void>(
-      pages_.PrepareReply({.began = fiber::Now()}, inode_, KernelPages::Use::kBeforeRead));
-  while (!invalidator_.is_idle()) fiber::SleepFor(Invalidator::kPollEvery);
+  pages_.DropFailedWrite(inode_.ino, {1, 3});
   EXPECT_EQ(drops_, 1);
 }
 
