@@ -22,7 +22,7 @@ metaring_lint(mypy -m mypy --config-file ${CMAKE_SOURCE_DIR}/kvnode/client/pytho
 # A change to a common header makes this compile hundreds of units, which takes minutes.
 metaring_lint(headers headers.py --changed ${CMAKE_BINARY_DIR})
 metaring_lint(all_headers headers.py ${CMAKE_BINARY_DIR})
-set_tests_properties(lint_headers lint_all_headers PROPERTIES LABELS full)
+set_tests_properties(lint_headers lint_all_headers PROPERTIES LABELS full TIMEOUT 3600)
 metaring_lint(tidy tidy_changed.py)
 # The longest test starts first. Status 77: it reached its time limit without a finding.
 set_tests_properties(lint_tidy PROPERTIES COST 1000 SKIP_RETURN_CODE 77 TIMEOUT 3600)
