@@ -74,6 +74,22 @@ class FullDisk(Filling, MountTest):
         self.assert_up()
         volume.end()
 
+    def test_a_refused_overwrite_leaves_no_byte_in_cached_pages(self):
+        self.volume = volume = self.mounted()
+        path, old = volume.path / 'cached', b'a' * 200_000
+        path.write_bytes(old)
+        ballast = self.fill_with_ballast(self.disk)
+        self.fill(volume.path)
+        with open(path, 'r+b', buffering=0) as file:
+            self.assertEqual(file.read(), old)
+            # The first write to an existing file is written through.
+            self.assert_errno(errno.ENOSPC, os.pwrite, file.fileno(), b'X' * 400_000, 10)
+            self.assertEqual(os.pread(file.fileno(), 1 << 20, 0), old)
+        ballast.unlink()
+        self.write_again(volume)
+        self.assertEqual(path.read_bytes(), old)
+        volume.end()
+
     def is_stored(self, file):
         try:
             os.fsync(file.fileno())

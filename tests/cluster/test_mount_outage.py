@@ -16,7 +16,7 @@ from lock_harness import Locker
 from loss_harness import ATTEMPTS, LossTest, assert_no_loss
 from mount_harness import patiently
 from sharing_harness import SharingMount
-from test_mount_coherence import APPEND, SHORT_LEASE, Sharing, opened
+from test_mount_coherence import APPEND, SHORT_LEASE, Sharing, opened, read_at_start
 from test_writeback import files_of, fill
 
 WRITER = """
@@ -69,6 +69,20 @@ class Outage(Sharing):
             patiently(os.fsync, file.fileno())
         self.assertEqual([(two.path / name).read_bytes() for name in kinds], [b'theirs'] * 3)
         self.assertEqual([os.stat(two.path / name).st_mtime_ns for name in kinds], written)
+
+    def test_reads_after_a_write_that_timed_out_return_what_is_stored(self):
+        for name, options in (('leased', SHORT_LEASE), ('plain', 'delegation=off')):
+            with self.subTest(name):
+                path = self.sharing(name, f'op_timeout=1,{options}').path / name
+                patiently(path.write_bytes, b'a' * 10_000)
+                file = self.open(path, os.O_RDWR)
+                self.assertEqual(patiently(read_at_start, file), b'a' * 10_000)
+                self.kvnode.freeze()
+                self.assertRaises(OSError, file.write, b'X' * 9000)
+                self.kvnode.kill()  # so that the write is never stored
+                self.kvnode.start()
+                self.assertEqual(patiently(read_at_start, file), b'a' * 10_000)
+                self.assertEqual(self.stored(name), b'a' * 10_000)
 
     def lose_leases(self, mount, names):
         """Pauses the mount until its buffered writes have lost their leases. On a busy machine
