@@ -79,14 +79,15 @@ class PageState {
         reader_(0),
         suspicions_(saved.is_suspect ? 1 : 0),
         size_doubts_(saved.doubts_size ? 1 : 0),
-        is_read_(saved.is_read) {
+        is_read_(saved.is_read),
+        failed_direct_write_(saved.failed_direct_write) {
     tails_.Restore(saved.tails);
   }
   SavedPages Save() const {
-    return {last_.mtime,  last_.ctime,  last_.size,
-            kernel_size_, forced_size_, peak_size_,
-            permissions_, suspect(),    size_doubts().has_value(),
-            is_read_,     tails_.Save()};
+    return {last_.mtime,  last_.ctime,   last_.size,
+            kernel_size_, forced_size_,  peak_size_,
+            permissions_, suspect(),     size_doubts().has_value(),
+            is_read_,     tails_.Save(), failed_direct_write_};
   }
 
   // Attributes that were read for any purpose. False if they differ from ones that were read later.
@@ -208,6 +209,7 @@ class PageState {
 
   RunningReads& reads() { return reads_; }
   TailGuards& tails() { return tails_; }
+  FailedDirectWrite& failed_direct_write() { return failed_direct_write_; }
 
  private:
   // One lease spans both reads, so every change between them went through this kernel.
@@ -237,6 +239,7 @@ class PageState {
   std::vector<int64_t> raises_;
   RunningReads reads_;
   TailGuards tails_;
+  FailedDirectWrite failed_direct_write_;
 };
 
 }  // namespace metaring::fusefs

@@ -9,12 +9,19 @@
 #include <utility>
 #include <vector>
 
+#include "fusefs/cache/file_store.h"
 #include "fusefs/meta/inode.h"
 
 namespace metaring::fusefs {
 
 template <typename T>
 using ByInode = std::vector<std::pair<Ino, T>>;
+
+// The kernel may follow it with a truncation (vfs/operations/write_rollback.h).
+struct FailedDirectWrite {
+  HandleId handle = kNoHandle;  // if there is no such write
+  int64_t kernel_size_min = 0;
+};
 
 // PageState describes the fields.
 struct SavedPages {
@@ -29,6 +36,7 @@ struct SavedPages {
   bool doubts_size = false;
   bool is_read = false;
   std::vector<std::pair<int64_t, int64_t>> tails = {};
+  FailedDirectWrite failed_direct_write = {};
 };
 
 // An entry of the InodeTable.

@@ -83,9 +83,10 @@ class Allocator {
     RETURN_IF_ERROR(
         TakeSpace(ctx_, batch, stored.place, {.bytes = inode.bytes_allocated - allocated}));
     ChargeContent(batch, inode, inode.bytes_allocated - allocated);
-    const Time now = TimeFromNanos(ctx_.clock.WallNanos());
-    inode.mtime = now;
-    SetChangeTime(stored, now);
+    AttributeChange change;
+    change.mtime = change.ctime = TimeFromNanos(ctx_.clock.WallNanos());
+    change.clear_suid_sgid = request_.clear_suid_sgid;
+    RETURN_IF_ERROR(ApplyAttributes(ctx_, batch, stored, change));
     PutRecord(ctx_, batch, stored);
     ASSIGN_OR_RETURN(const auto reply, CommitFile(ctx_, batch, inode.ino));
     if (!reply.succeeded) return kLost;

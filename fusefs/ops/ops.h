@@ -371,6 +371,7 @@ struct FallocateRequest {
   bool keep_size = false;
   bool punch_hole = false;  // with keep_size
   bool zero_range = false;
+  bool clear_suid_sgid = false;  // as in SetAttrRequest
 };
 Result<Node> Fallocate(const Context& ctx, const FallocateRequest& request);
 

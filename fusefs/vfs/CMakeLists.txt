@@ -8,7 +8,7 @@ metaring_library(metaring_fs_vfs
           coherence/revalidator.cc coherence/size_updater.cc
           operations/content.cc operations/handles.cc operations/lock_service.cc
           operations/metadata.cc operations/names.cc operations/permission_rules.cc
-          operations/removals.cc
+          operations/removals.cc operations/write_rollback.cc
           cluster_refusals.cc filesystem.cc renewal.cc succession.cc volume_stack.cc
   DEPS metaring_fs_locks metaring_fs_writeback metaring_fs_cache metaring_fs_session
        metaring_fs_ops metaring_fs_meta metaring_fiber metaring_base)

@@ -16,6 +16,8 @@ FENCED = 'metaring_mount_fenced_files_total'
 KEPT = 'metaring_mount_dirty_bytes'
 DIRTY = 'metaring_mount_writeback_bytes'
 LOST = 'metaring_mount_writeback_lost_changes_total'
+# A daemon that is started this way cannot inspect its callers.
+OWN_PIDS = 'unshare --pid --fork --kill-child'
 
 
 class SharingMount(ClusterMount):

@@ -9,11 +9,12 @@ import errno
 import functools
 import mmap
 import os
+import shlex
 import shutil
 from concurrent.futures import ThreadPoolExecutor
 
 from cluster_harness import Cluster
-from harness import ClusterTest, Worker, main, needs_default_mode, run, wait_until
+from harness import FUSEFS, IS_ROOT, ClusterTest, Worker, main, needs_default_mode, run, wait_until
 from lock_harness import Locker
 from mount_harness import MountTest
 from node_harness import KVCTL
@@ -56,6 +57,18 @@ class Sharing(MountTest):
 
     def sharing(self, name, options='', **arguments):
         return SharingMount(self, self.kvnode, name, options, **arguments).start()
+
+    def confined(self, name, options, prefix):
+        """A mount whose daemon is started by the command `prefix`."""
+        if not IS_ROOT:
+            self.skipTest('confining the daemon needs root')
+        mount = SharingMount(self, self.kvnode, name, options)
+        mount.program = self.directory / 'confined-fusefs'
+        mount.program.write_text(f'#!/bin/sh\nexec {prefix} {shlex.quote(str(FUSEFS))} "$@"\n')
+        mount.program.chmod(0o755)
+        # LeakSanitizer needs ptrace and the /proc of its own namespace.
+        mount.environment = {'LSAN_OPTIONS': 'detect_leaks=0'}
+        return mount.start()
 
     def kvctl(self, *arguments, **options):
         pki = self.kvnode.pki

@@ -1,11 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """Which processes a mount fences after it has lost the lock of a lock file."""
 
-import shlex
-
-from harness import FUSEFS, IS_ROOT, main, sync_directory
+from harness import main, sync_directory
 from loss_harness import LossTest
-from sharing_harness import SharingMount
+from sharing_harness import OWN_PIDS
 
 RUN = 'import subprocess; result = subprocess.call({}, stderr=subprocess.DEVNULL, {})'
 # As `flock 9` in a shell: the process that takes the lock ends at once.
@@ -89,26 +87,14 @@ class LockHolders(LossTest):
         self.pause_after_naming(
             f'os.mkdir("new"); {LOCK_NEW.format("new/lock")}; os.rename("new", "job")', 'job/lock')
 
-    def confined(self, prefix):
-        """A mount whose daemon is started by the command `prefix`."""
-        if not IS_ROOT:
-            self.skipTest('confining the daemon needs root')
-        one = SharingMount(self, self.kvnode, 'one', self.mode)
-        one.program = self.directory / 'confined-fusefs'
-        one.program.write_text(f'#!/bin/sh\nexec {prefix} {shlex.quote(str(FUSEFS))} "$@"\n')
-        one.program.chmod(0o755)
-        # LeakSanitizer needs ptrace and the /proc of its own namespace.
-        one.environment = {'LSAN_OPTIONS': 'detect_leaks=0'}
-        return one.start()
-
     def test_a_process_in_another_pid_namespace_is_fenced(self):
-        one = self.confined('unshare --pid --fork --kill-child')
+        one = self.confined('one', self.mode, OWN_PIDS)
         holder = self.lose_lock(one, 'flock(fd, LOCK_EX)')
         self.assert_fenced(one, holder)
         self.assert_unlock_ends_the_fence(one, holder)
 
     def test_a_process_whose_descriptors_cannot_be_inspected_is_fenced(self):
-        one = self.confined('setpriv --bounding-set=-sys_ptrace --inh-caps=-sys_ptrace')
+        one = self.confined('one', self.mode, 'setpriv --bounding-set=-sys_ptrace --inh-caps=-sys_ptrace')
         holder = self.lose_lock(one, f'{FORBID_INSPECTION}; {LOCK_IN_A_CHILD}')
         self.assert_fenced(one, holder)
         self.assert_unlock_ends_the_fence(one, holder)

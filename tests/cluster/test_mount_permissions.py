@@ -121,6 +121,15 @@ class SetGroupId(MountTest):
         mount.remount()
         self.assertEqual({path: oct(path.stat().st_mode & 0o7777) for path in expected}, expected)
 
+    def test_fallocate_clears_bits_that_another_mount_has_just_set(self):
+        mine = self.mounted('mine', options='allow_other,delegation=off').path / 'file'
+        theirs = self.mounted('theirs').path / 'file'
+        owned(theirs, NOBODY, 0o777)
+        with open(mine, 'wb') as file:
+            theirs.chmod(0o6777)
+            self.assertEqual(as_user(NOBODY, lambda: os.posix_fallocate(file.fileno(), 0, 100)), 0)
+        self.assertEqual(oct(theirs.stat().st_mode & 0o7777), oct(0o777))
+
 
 @needs_root
 class PartlyStoredWrite(ClusterTest):

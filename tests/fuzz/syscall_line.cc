@@ -12,8 +12,9 @@ namespace metaring::fuzz {
 
 void RunInput(ByteView input) {
   namespace mount = fusefs::mount;
-  int kinds = mount::WriteBytesOf(input) ? 1 : 0;
-  for (const auto names : {mount::NamesDescriptorChange, mount::NamesRename, mount::NamesSeek}) {
+  int kinds = mount::WriteBytesOf(input) || mount::NamesWriting(input) ? 1 : 0;
+  for (const auto names : {mount::NamesDescriptorChange, mount::NamesRename, mount::NamesSeek,
+                           mount::NamesTruncation}) {
     if (names(input)) ++kinds;
   }
   CHECK(kinds <= 1);

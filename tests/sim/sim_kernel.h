@@ -79,6 +79,7 @@ class SimKernel final : public fusefs::vfs::Kernel {
   bool CallsThroughDescriptor(const fusefs::vfs::Request&) const override { return false; }
   bool IsRenaming(const fusefs::vfs::Request&) const override { return false; }
   std::optional<bool> IsSeeking(const fusefs::vfs::Request&) const override { return false; }
+  std::optional<bool> IsTruncating(const fusefs::vfs::Request&) const override { return true; }
   std::optional<size_t> WriteSize(const fusefs::vfs::Request&) const override { return {}; }
   bool MayWorkUnderAny(const fusefs::vfs::Request& request,
                        std::span<const fusefs::LockHolder> locks) const override;

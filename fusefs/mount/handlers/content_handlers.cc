@@ -13,15 +13,16 @@
 namespace metaring::fusefs::mount {
 namespace {
 
+// O_DIRECT does not show whether a request bypasses the page cache: mappings use the cache, and so
+// does the rest of a short direct write (direct_write_fallback in fs/libfs.c). Only fuse_direct_io
+// names a lock owner.
 vfs::Access AccessOf(const Call& call, fuse_ino_t ino, const fuse_file_info& file) {
-  return {call.InoOf(ino), HandleOf(file), file.flags, file.writepage != 0};
+  return {call.InoOf(ino), HandleOf(file), file.flags, file.writepage != 0, file.lock_owner != 0};
 }
 
 void HandleRead(fuse_req_t raw, fuse_ino_t ino, size_t size, off_t offset, fuse_file_info* file) {
   Call call(raw);
-  vfs::Access access = AccessOf(call, ino, *file);
-  // A mapping fills pages even through a direct handle. Only fuse_direct_io names a lock owner.
-  access.is_direct_read = file->lock_owner != 0;
+  const vfs::Access access = AccessOf(call, ino, *file);
   if (offset < 0) {
     call.reply.Errno(EINVAL);
   } else if (offset >= kFileBytesMax) {

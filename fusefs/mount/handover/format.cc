@@ -29,9 +29,13 @@ auto FieldsOf(MaybeConst<Inode> auto& v) {
                   v.symlink_target, v.xattrs, v.has_large_xattrs, v.content_absent, v.data_end,
                   v.quotas, v.is_uncharged);
 }
+auto FieldsOf(MaybeConst<FailedDirectWrite> auto& v) {
+  return std::tie(v.handle, v.kernel_size_min);
+}
 auto FieldsOf(MaybeConst<SavedPages> auto& v) {
   return std::tie(v.mtime, v.ctime, v.size, v.kernel_size, v.forced_size, v.peak_size,
-                  v.permissions, v.is_suspect, v.doubts_size, v.is_read, v.tails);
+                  v.permissions, v.is_suspect, v.doubts_size, v.is_read, v.tails,
+                  v.failed_direct_write);
 }
 auto FieldsOf(MaybeConst<KnownInode> auto& v) {
   return std::tie(v.place, v.references, v.directory, v.is_distrusted, v.is_retired,

@@ -8,6 +8,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <charconv>
 #include <chrono>
@@ -45,6 +46,14 @@ std::optional<long> NextArgument(std::string_view& line) {
   return word.starts_with("0x") ? SignedNumber<16>(word.substr(2)) : std::nullopt;
 }
 
+// A thread that runs only in the kernel has no program counter (copy_thread in
+// arch/x86/kernel/process.c).
+std::optional<long> OwnCallOf(std::string_view line) {
+  if (line.ends_with('\n')) line.remove_suffix(1);
+  if (line.ends_with(" 0x0")) return std::nullopt;
+  return SignedNumber<10>(NextWord(line));
+}
+
 }  // namespace
 
 bool NamesDescriptorChange(std::string_view line) {
@@ -67,6 +76,17 @@ bool NamesRename(std::string_view line) {
 
 bool NamesSeek(std::string_view line) {
   return SignedNumber<10>(NextWord(line)) == SYS_lseek;
+}
+
+bool NamesTruncation(std::string_view line) {
+  return OwnCallOf(line) == SYS_ftruncate;
+}
+
+bool NamesWriting(std::string_view line) {
+  constexpr auto kCalls =
+      std::to_array<long>({SYS_write, SYS_pwrite64, SYS_writev, SYS_pwritev, SYS_pwritev2,
+                           SYS_io_submit, SYS_sendfile, SYS_splice, SYS_copy_file_range});
+  return std::ranges::contains(kCalls, OwnCallOf(line).value_or(-1));
 }
 
 std::optional<int> FirstArgumentOf(std::string_view line) {

@@ -29,6 +29,10 @@ bool NamesDescriptorChange(std::string_view line);
 // Whether the line is that of rename(2) or one of its variants.
 bool NamesRename(std::string_view line);
 bool NamesSeek(std::string_view line);
+// Whether it is that of ftruncate(2), or of a call that can write to a file but not truncate it.
+// Both are false for a worker of io_uring, whose line shows a call of the thread that started it.
+bool NamesTruncation(std::string_view line);
+bool NamesWriting(std::string_view line);
 // Nothing unless it can be a descriptor.
 std::optional<int> FirstArgumentOf(std::string_view line);
 // The count of a write(2) or pwrite(2); nothing for other calls.

@@ -67,6 +67,13 @@ std::optional<bool> FuseKernel::IsSeeking(const vfs::Request& request) const {
   return NamesSeek(line);
 }
 
+std::optional<bool> FuseKernel::IsTruncating(const vfs::Request& request) const {
+  if (!ProcUsesOwnPids()) return std::nullopt;
+  const std::string line = AwaitSyscallLineOf(static_cast<pid_t>(request.thread));
+  if (NamesTruncation(line)) return true;
+  return NamesWriting(line) ? std::optional(false) : std::nullopt;
+}
+
 std::optional<size_t> FuseKernel::WriteSize(const vfs::Request& request) const {
   if (!ProcUsesOwnPids()) return std::nullopt;
   const auto thread = static_cast<pid_t>(request.thread);

@@ -36,6 +36,7 @@ class FuseKernel final : public vfs::Kernel {
   bool CallsThroughDescriptor(const vfs::Request& request) const override;
   bool IsRenaming(const vfs::Request& request) const override;
   std::optional<bool> IsSeeking(const vfs::Request& request) const override;
+  std::optional<bool> IsTruncating(const vfs::Request& request) const override;
   std::optional<size_t> WriteSize(const vfs::Request& request) const override;
   bool MayWorkUnderAny(const vfs::Request& request,
                        std::span<const LockHolder> locks) const override;

@@ -53,6 +53,8 @@ class Kernel {
   virtual bool IsRenaming(const Request& request) const = 0;
   // Nothing if the caller cannot be inspected.
   virtual std::optional<bool> IsSeeking(const Request& request) const = 0;
+  // True in ftruncate, and false in a call that writes. Nothing otherwise, or if it is hidden.
+  virtual std::optional<bool> IsTruncating(const Request& request) const = 0;
   // At least the size of its write, pwrite or writev. Nothing in other calls, or if it is hidden.
   virtual std::optional<size_t> WriteSize(const Request& request) const = 0;
   // Whether it belongs to a holder of one of these locks, or to a descendant. True if it cannot be

@@ -401,12 +401,13 @@ void KernelPages::DropFailedWrite(Ino ino, Span written) {
   parts_.inodes.WithPages(ino, [](PageState& pages) { pages.Suspect(); });
 }
 
+// If the drop is slow, the next read under leases waits for it.
+void KernelPages::DropOrSuspect(Ino ino) {
+  if (!Drop(ino)) parts_.inodes.WithPages(ino, [](PageState& pages) { pages.Suspect(); });
+}
+
 void KernelPages::NoteDirectWrite(Ino ino, int64_t end) {
-  if (!IsMappable(ino)) {
-    // Otherwise the next read waits for the drop.
-    if (!Drop(ino)) parts_.inodes.WithPages(ino, [](PageState& pages) { pages.Suspect(); });
-    return;
-  }
+  if (!IsMappable(ino)) return DropOrSuspect(ino);
   parts_.inodes.WithPages(ino, [end](PageState& pages) {
     pages.NoteAppended(end);
     pages.Suspect();

@@ -93,6 +93,9 @@ class KernelPages {
   void NoteWrite(const Request& request, Ino ino, int64_t end);
   // Before the error reply to a write that the kernel has copied into its pages.
   void DropFailedWrite(Ino ino, Span written);
+  // Before the error reply to a change that may have been made in part. The kernel updates its
+  // pages only after a success.
+  void DropFailedChange(Ino ino) { DropOrSuspect(ino); }
   // After a write that bypassed the pages, and before the kernel raises its size to `end`.
   void NoteDirectWrite(Ino ino, int64_t end);
   // What may be stored of dirty pages that the kernel writes back.
@@ -127,6 +130,7 @@ class KernelPages {
   bool AwaitRefresh(Ino ino, std::chrono::nanoseconds timeout);
   // For a caller that holds no lock which the refresh needs.
   Status RequireRefresh(Ino ino);
+  void DropOrSuspect(Ino ino);
   void SendRefresh(Ino ino);
   // True if it has set a guard, whose page must be dropped.
   bool SendRaise(Ino ino, int64_t size);

@@ -9,6 +9,7 @@
 
 #include "fusefs/meta/quota.h"
 #include "fusefs/vfs/operations/permission_rules.h"
+#include "fusefs/vfs/operations/write_rollback.h"
 #include "kvnode/fiber/now.h"
 
 namespace metaring::fusefs::vfs {
@@ -19,7 +20,7 @@ constexpr size_t kCopyStepBytes = 1 << 20;
 constexpr size_t kCopyBytesMax = 64 << 20;
 
 bool BypassesPages(const Access& access) {
-  return !access.is_mapping && (access.handle.is_direct() || (access.flags & O_DIRECT) != 0);
+  return !access.is_mapping && (access.handle.is_direct() || access.is_direct);
 }
 
 // The kernel sends FSYNC after the last part of such a write, and returns its error.
@@ -147,7 +148,7 @@ Status Content::AdmitRead(const Access& access, bool fills_pages) const {
 
 Result<Bytes> Content::Read(const Request& request, const Access& access, int64_t offset,
                             size_t length) {
-  const bool fills_pages = !access.is_direct_read;
+  const bool fills_pages = !access.is_direct;
   RETURN_IF_ERROR(AdmitRead(access, fills_pages));
   const KernelPages::Span pages{offset, offset + static_cast<int64_t>(length)};
   if (fills_pages) parts_.pages.NoteReadBegins(request, access.ino, pages);
@@ -353,8 +354,11 @@ Status Content::Write(const Request& request, const Access& access, int64_t offs
   if (access.is_mapping) ++page_writes_begun_;
   Status status = AdmitAndWrite(request, access, offset, data);
   if (access.is_mapping) ++page_writes_ended_;
-  if (!status && !access.is_mapping && !BypassesPages(access))
+  if (BypassesPages(access)) {
+    NoteDirectWriteOutcome(parts_, access, offset, /*has_failed=*/!status);
+  } else if (!status && !access.is_mapping) {
     parts_.pages.DropFailedWrite(access.ino, {offset, offset + std::ssize(data)});
+  }
   return status;
 }
 
@@ -406,7 +410,8 @@ Status Content::Fallocate(const Request& request, const Access& access,
   ASSIGN_OR_RETURN(const auto admission, parts_.locks.AdmitChange(request, ino));
   RETURN_IF_ERROR(CheckHandle(access));
   ASSIGN_OR_RETURN(const Writer writer, WriterOf(ino));
-  if (request.uid != 0) DropPrivileges(request, writer.file());
+  fallocate.clear_suid_sgid = request.uid != 0;
+  if (fallocate.clear_suid_sgid) DropPrivileges(request, writer.file());
   const auto node = writer.file().Alter(/*write_back_first=*/true, {}, [&] {
     return parts_.locator.WithRef(ino, [&](const InodeRef& ref) {
       fallocate.ref = ref;
@@ -414,6 +419,7 @@ Status Content::Fallocate(const Request& request, const Access& access,
     });
   });
   parts_.background.Wake();
+  if (!node && (fallocate.punch_hole || fallocate.zero_range)) parts_.pages.DropFailedChange(ino);
   RETURN_IF_ERROR(node);
   parts_.pages.NoteWrite(request, ino,
                          fallocate.keep_size ? 0 : fallocate.offset + fallocate.length);
@@ -447,6 +453,7 @@ Result<size_t> Content::Copy(const Request& request, const Access& from, int64_t
   while (copied < std::min(length, kCopyBytesMax) && (step = copy_step()).value_or(0) > 0)
     copied += *step;
   parts_.background.Wake();
+  if (!step) parts_.pages.DropFailedChange(to.ino);
   if (copied == 0 && !step) return step;
   parts_.pages.NoteWrite(request, to.ino,
                          copied > 0 ? to_offset + static_cast<int64_t>(copied) : 0);
@@ -454,7 +461,10 @@ Result<size_t> Content::Copy(const Request& request, const Access& from, int64_t
   // The kernel has cut the request at its cached size, and would take that for the end next time.
   if (source && from.ino != to.ino)
     static_cast<void>(parts_.pages.PrepareReply(request, *source, KernelPages::Use::kNoReply));
-  if (MustBeDurable(to)) RETURN_IF_ERROR(parts_.unflushed.Sync(to.ino, to.handle.id()));
+  const Status synced =
+      MustBeDurable(to) ? parts_.unflushed.Sync(to.ino, to.handle.id()) : Status{};
+  if (!synced) parts_.pages.DropFailedChange(to.ino);
+  RETURN_IF_ERROR(synced);
   RETURN_IF_ERROR(CheckHandle(to));
   return copied;
 }

@@ -17,9 +17,9 @@ namespace metaring::fusefs::vfs {
 struct Access {
   Ino ino;
   Handle handle;
-  int flags = 0;                // of open(2), as fcntl(2) and RWF_* have changed them
-  bool is_mapping = false;      // the kernel writes dirty pages back, through any handle
-  bool is_direct_read = false;  // its data does not go into the page cache
+  int flags = 0;            // of open(2), as fcntl(2) and RWF_* have changed them
+  bool is_mapping = false;  // the kernel writes dirty pages back, through any handle
+  bool is_direct = false;   // its data does not pass through the page cache
 };
 
 // Offsets are not negative, and no range ends beyond kFileBytesMax.

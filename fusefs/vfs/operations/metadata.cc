@@ -7,6 +7,7 @@
 #include "fusefs/ops/posix_acl.h"
 #include "fusefs/ops/space.h"
 #include "fusefs/vfs/operations/permission_rules.h"
+#include "fusefs/vfs/operations/write_rollback.h"
 
 namespace metaring::fusefs::vfs {
 
@@ -130,13 +131,23 @@ Result<Inode> Metadata::Change(const Request& request, Ino ino, PendingAttribute
   return parts_.attributes.Current(std::move(node->inode), mark);
 }
 
+// Changes nothing, and so succeeds only if the file has that size already.
+Result<Inode> Metadata::SkipRollback(Ino ino, int64_t size) {
+  ASSIGN_OR_RETURN(Inode inode, parts_.attributes.Of(ino));
+  if (inode.size == size) return inode;
+  return Fail(ErrorCode::kConflict, "the kernel may be rolling back a failed direct write");
+}
+
 Result<AttributeReply> Metadata::Set(const Request& request, Ino ino, PendingAttributes change,
                                      std::optional<Handle> handle) {
+  const bool may_be_rollback =
+      handle && change.size && MayBeWriteRollback(parts_, request, ino, *handle, *change.size);
   ASSIGN_OR_RETURN(const auto admission, parts_.locks.AdmitChange(request, ino));
   const HandleId id = handle ? handle->id() : kNoHandle;
   RETURN_IF_ERROR(parts_.losses.CheckHandle(ino, id));
   RETURN_IF_ERROR(CheckNotRetired(parts_, request, ino));
-  ASSIGN_OR_RETURN(Inode inode, Change(request, ino, change, handle.has_value()));
+  ASSIGN_OR_RETURN(Inode inode, may_be_rollback ? SkipRollback(ino, *change.size)
+                                                : Change(request, ino, change, handle.has_value()));
   RETURN_IF_ERROR(parts_.losses.CheckHandle(ino, id));
   return parts_.coherence.GiveSetattrReply(request, std::move(inode), change.size.has_value());
 }

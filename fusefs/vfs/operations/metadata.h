@@ -28,7 +28,7 @@ class Metadata {
 
   // The kernel names a handle when it revalidates the file for a read or a seek.
   Result<AttributeReply> Get(const Request& request, Ino ino, std::optional<Handle> reader);
-  // The kernel names a handle only for ftruncate.
+  // The kernel names a handle only for ftruncate, and to roll back a failed direct write.
   Result<AttributeReply> Set(const Request& request, Ino ino, PendingAttributes change,
                              std::optional<Handle> handle);
   Time Now() const { return parts_.attributes.Now(); }
@@ -51,6 +51,7 @@ class Metadata {
   Result<Node> Store(const Request& request, Ino ino, const PendingAttributes& change);
   Result<Inode> Change(const Request& request, Ino ino, PendingAttributes change, bool by_handle);
   Result<Inode> ChangeErased(Ino ino, const PendingAttributes& change, Error error);
+  Result<Inode> SkipRollback(Ino ino, int64_t size);
   Status ChangeXattr(const Request& request, Ino ino,
                      const std::function<Result<Node>(const InodeRef&)>& change);
 

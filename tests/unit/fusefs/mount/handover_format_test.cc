@@ -18,6 +18,7 @@ const Bytes kHandover1 = BytesOfNumbers({
     1, 10, 9, 1, 'f', 3, 0, 1, 0, 1, 77,                     // inodes
     0, 0, 1, 10, 9, 1, 'g', 1, 10, 1, 9, 1, 'h',             // erased, symlinks, seen, names
     1, 10, 1, 2, 3, 4, 5, 6, 7, 8, 9, 1, 0, 1, 1, 5, 64,     // pages
+    43, 5,
     1, 10, 1, 99, 4, 1, 9, 3,                                // aliases, revivals
     1, 10, 2, 1, 0,                                          // opens
     1, 10, 1, 2, 3, 4, 5, 6, 7, 1, 2, 3, 4, 5, 6, 8, 0, 9,   // writers
@@ -39,7 +40,8 @@ Handover SampleHandover() {
   core.inodes.entries = {{file, {{root, "f"}, 3, false, true, false, true, 77}}};
   core.inodes.seen = {{file, {root, "g"}}};
   core.inodes.names = {{file, {{root, "h"}}}};
-  core.inodes.pages = {{file, {{1, 2}, {3, 4}, 5, 6, 7, 8, 9, true, false, true, {{5, 64}}}}};
+  core.inodes.pages = {
+      {file, {{1, 2}, {3, 4}, 5, 6, 7, 8, 9, true, false, true, {{5, 64}}, {HandleId{43}, 5}}}};
   core.inodes.aliases = {{file, {99}}};
   core.inodes.aliases_used = 4;
   core.inodes.revivals = {{root, 3}};

@@ -21,6 +21,7 @@ class TestKernel final : public Kernel {
   bool CallsThroughDescriptor(const Request&) const override { return false; }
   bool IsRenaming(const Request&) const override { return is_renaming; }
   std::optional<bool> IsSeeking(const Request&) const override { return false; }
+  std::optional<bool> IsTruncating(const Request&) const override { return std::nullopt; }
   std::optional<size_t> WriteSize(const Request&) const override { return {}; }
   bool MayWorkUnderAny(const Request&, std::span<const LockHolder>) const override { return false; }
 

@@ -66,6 +66,22 @@ TEST(NamesRename, OnlyTheVariantsOfRenameDo) {
   EXPECT_FALSE(NamesRename(""));
 }
 
+TEST(NamesWriting, TellsWritesFromTruncations) {
+  for (const long number : {SYS_write, SYS_pwritev2, SYS_io_submit}) {
+    EXPECT_TRUE(NamesWriting(Line(number, "0x3")));
+    EXPECT_FALSE(NamesTruncation(Line(number, "0x3")));
+  }
+  EXPECT_TRUE(NamesTruncation(Line(SYS_ftruncate, "0x3")));
+  EXPECT_FALSE(NamesWriting(Line(SYS_ftruncate, "0x3")));
+  EXPECT_FALSE(NamesWriting(Line(SYS_io_uring_enter, "0x3")));
+  EXPECT_FALSE(NamesWriting(""));
+}
+
+TEST(NamesWriting, IgnoresTheInheritedCallOfAnIoUringWorker) {
+  EXPECT_FALSE(NamesWriting(fmt::format("{} 0x3 0x0 0x0\n", SYS_write)));
+  EXPECT_FALSE(NamesTruncation(fmt::format("{} 0x3 0x0 0x0\n", SYS_ftruncate)));
+}
+
 TEST(WritevBytesOf, AddsUpTheBuffers) {
   const std::array<iovec, 2> buffers{{{nullptr, 100}, {nullptr, 4000}}};
   const std::string arguments = fmt::format("0x3 {} 0x2", fmt::ptr(buffers.data()));
