@@ -277,6 +277,54 @@ class CopiesForACheckpoint(Filling, ClusterTest):
 
 
 @needs_root
+class CopiesForASnapshot(Filling, ClusterTest):
+    """The followers cannot create value files, as on a full disk. So they have the values in
+    data.mdb and would have to copy them, while the leader would only copy references."""
+
+    def test_a_leader_refuses_deletes_that_its_full_followers_cannot_keep(self):
+        disks = [mount_image(self, f'disk-{number}', DISK_BYTES) for number in range(3)]
+        self.cluster = Cluster(self, data=[disk / 'data' for disk in disks], ring_size=4,
+                               store={'reserve_bytes': '4M', 'overlay_age_ms': 100},
+                               commit_log={'segment_bytes': '4M'})
+        client = self.cluster.client()
+        self.addCleanup(client.close)
+        client.keyspace_create('ks', placement=metaring.Placement.WHOLE)
+        self.cluster.await_whole()
+        self.keyspace = client.keyspace('ks')
+        leader = self.slot_status()[2][0]
+        wait_until(lambda: self.slot_status().get(4) == leader, 'the preferred node leads')
+        del disks[leader - 1]
+        for disk in disks:
+            (disk / 'data/values').mkdir(exist_ok=True)
+            run('chattr', '+i', disk / 'data/values')
+        everything = metaring.Transaction()
+        for number in range(250):
+            self.keyspace.put(f'key-{number}', VALUE)
+            everything.delete(f'key-{number}')
+        client.snapshot_create('ks', 'held')
+        for disk in disks:
+            self.fill_with_ballast(disk)
+        fillers = (metaring.Transaction().put(f'new-{each}', VALUE) for each in itertools.count())
+        wait_until(lambda: not any([self.is_applied(next(fillers)) for _ in range(20)]),
+                   'the leader knows that the others are full')
+        with self.assertRaisesRegex(metaring.NoSpace, 'kvctl snapshot delete'):
+            self.keyspace.transact(everything)
+        client.snapshot_delete('ks', 'held')
+        wait_until(lambda: self.is_applied(everything), 'nothing keeps the values')
+        self.assertIsNone(self.keyspace.get('key-0'))
+
+    def slot_status(self):
+        with self.cluster.nodes[0].connect() as connection:
+            return connection.call('slot_status', {1: {1: 'ks'}})
+
+    def is_applied(self, transaction):
+        try:
+            return self.keyspace.transact(transaction).succeeded
+        except metaring.NoSpace:
+            return False
+
+
+@needs_root
 class HangingDisks(ClusterTest):
     def test_the_others_go_on(self):
         """A disk hangs while the filesystem that has its image is frozen."""

@@ -85,6 +85,7 @@ CopyBudget::Copies CopyBudget::Estimate(state::Scope scope, ByteView command,
   const auto decoded = state::DecodeCommand(command);
   if (!decoded) return {};
   uint64_t freed_bytes = 0;
+  uint64_t pinned_file_bytes = 0;
   for (const ByteView key : std::visit(ReplacedKeys(), decoded->body)) {
     const store::ReadScope reading(**view);
     const size_t loaded = CountLoadedValues(**view);
@@ -96,7 +97,9 @@ CopyBudget::Copies CopyBudget::Estimate(state::Scope scope, ByteView command,
     if (pinned_mark != 0 && state::IsSeenAt(pinned_mark, data_key, **raw)) {
       constexpr uint64_t kRowBytes = 64;
       // Mounts must be able to renew their sessions and locks.
-      if (!key.starts_with("/~/")) copies.pinned_bytes += inline_bytes + key.size() + kRowBytes;
+      if (key.starts_with("/~/")) continue;
+      copies.pinned_bytes += inline_bytes + key.size() + kRowBytes;
+      if (!is_inline) pinned_file_bytes += (*raw)->size();
     } else if (mark != 0 && state::IsSeenAt(mark, data_key, **raw)) {
       copies.bytes += data_key.size() + (*raw)->size();
       copies.inline_bytes += inline_bytes;
@@ -105,6 +108,7 @@ CopyBudget::Copies CopyBudget::Estimate(state::Scope scope, ByteView command,
     }
   }
   copies.frees_more = freed_bytes > copies.pinned_bytes + command.size();
+  copies.pins_value_files = pinned_file_bytes > freed_bytes;
   if (copies.bytes + copies.pinned_bytes > 0) copies.free_disk_bytes = free_disk_bytes_();
   return copies;
 }
@@ -129,20 +133,27 @@ Status CopyBudget::MakeRoom(strong::Engine& engine, GroupId group, const Copies&
   }
   const auto full = std::ranges::count_if(
       status->members, [&](const auto& member) { return engine.IsFull(member.node); });
-  const bool is_full = 2 * full >= std::ssize(status->members) || store_.usage().Full();
+  const bool lacks_majority = 2 * full >= std::ssize(status->members);
+  const bool is_full = lacks_majority || store_.usage().Full();
   if (is_full) short_until_ns_ = now_ns + kCopyPeriodNanos;
   if (full == 0 && !is_full) pinned_while_full_ = 0;
-  if (copies.pinned_bytes > 0) RETURN_IF_ERROR(AdmitPinned(copies, is_full && !copies.frees_more));
+  if (copies.pinned_bytes > 0) {
+    RETURN_IF_ERROR(AdmitPinned(copies, is_full && !copies.frees_more,
+                                lacks_majority && status->members.size() > 1));
+  }
   if (copies.bytes > 0) EndCheckpointsIfNeeded(engine, group, copies, full > 0);
   return {};
 }
 
-Status CopyBudget::AdmitPinned(const Copies& copies, bool is_full) {
+Status CopyBudget::AdmitPinned(const Copies& copies, bool is_full, bool needs_full_follower) {
   const uint64_t reserve = store_.usage().bytes_reserve;
   const uint64_t room = reserve / 4 + copies.free_disk_bytes / 2;
   // Removing a file that is newer than the snapshots frees space, but changes its directory too.
   const bool fits = !is_full || pinned_while_full_ + copies.pinned_bytes <= reserve / 16;
-  if (!fits || copies.pinned_bytes > room) {
+  // A follower may have in data.mdb what this node has in value files. If copying it stalled a
+  // majority, not even the snapshot could be deleted.
+  const bool may_stall = needs_full_follower && copies.pins_value_files;
+  if (!fits || may_stall || copies.pinned_bytes > room) {
     return Fail(ErrorCode::kNoSpace,
                 "the disk or the quota is full, and a snapshot would keep the old data; free space "
                 "with `kvctl snapshot delete`");

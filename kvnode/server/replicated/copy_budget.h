@@ -36,9 +36,10 @@ class CopyBudget {
     state::Scope scope{};
     std::vector<state::CheckpointId> checkpoints{};  // oldest first
     uint64_t bytes = 0;
-    uint64_t inline_bytes = 0;  // the part that this node does not have in value files
-    uint64_t pinned_bytes = 0;  // in data.mdb, for snapshots; counted only while space is short
-    bool frees_more = false;    // than that, by records that nothing keeps
+    uint64_t inline_bytes = 0;      // the part that this node does not have in value files
+    uint64_t pinned_bytes = 0;      // in data.mdb, for snapshots; counted only while space is short
+    bool frees_more = false;        // than that, by records that nothing keeps
+    bool pins_value_files = false;  // more bytes of them than it frees
     uint64_t free_disk_bytes = 0;
   };
 
@@ -55,7 +56,7 @@ class CopyBudget {
 
  private:
   bool IsShortOfSpace() const;
-  Status AdmitPinned(const Copies& copies, bool is_full);
+  Status AdmitPinned(const Copies& copies, bool is_full, bool needs_full_follower);
   void EndCheckpointsIfNeeded(strong::Engine& engine, GroupId group, const Copies& copies,
                               bool is_any_full);
 
