@@ -7,8 +7,9 @@ import itertools
 import os
 import shutil
 import subprocess
+import time
 
-from cluster_harness import LEADERS, Cluster, metaring
+from cluster_harness import LEADERS, REPLICAS, Cluster, metaring
 from harness import ClusterTest, main, needs_root, run, wait_until
 from kv_wire import PERMISSION_DENIED, Refused
 from node_harness import KVCTL
@@ -16,6 +17,7 @@ from test_full import Filling, mount_image
 
 VALUE = b'x' * 200_000
 DISK_BYTES = 320 << 20
+MOVING = 30  # a field of NodeStatusReply
 KEYS = 64  # more than slots, so that every node leads some
 
 
@@ -210,6 +212,31 @@ class FullDisks(SmallDisks):
             return True
         except metaring.NoSpace:
             return False
+
+
+@needs_root
+class TwoFullDisks(SmallDisks):
+    SIZES = (DISK_BYTES, DISK_BYTES, 4 * DISK_BYTES, 4 * DISK_BYTES)
+
+    def test_a_new_node_gets_its_replicas(self):
+        """The full nodes cannot spool Raft snapshots, so the third must lead."""
+        for disk in self.disks[:2]:
+            self.fill_with_ballast(disk)
+        rounds = itertools.count()
+        wait_until(lambda: self.put_all(f'new-{next(rounds)}') == 0, 'a majority is full')
+        self.cluster.add(self.cluster.start_node(self))
+
+        def has_moved():
+            for disk in self.disks[:2]:
+                self.take_last_blocks(disk, f'rest-{next(rounds)}')
+            statuses = [self.cluster.status(node) for node in self.cluster.nodes]
+            return statuses[3][REPLICAS] > 1 and not any(each.get(MOVING) for each in statuses)
+        began = time.monotonic()
+        wait_until(has_moved, 'no replica is moving any more')
+        self.assert_old_is_there()
+        for node in self.cluster.nodes[:2]:
+            self.assertLess(node.said().count('aborted sending a snapshot'),
+                            20 + 4 * (time.monotonic() - began))
 
 
 @needs_root

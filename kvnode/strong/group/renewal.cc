@@ -13,8 +13,9 @@ namespace {
 // Between two requests to the leader, which may be busy with other snapshots.
 constexpr uint8_t kAskTicks = 10;
 
-// To the next voter by node id that lacks the newest entries at most: where several replicas are
-// damaged, each has its turn, and one that is whole comes to lead. A blocked disk would hand back.
+}  // namespace
+
+// A node with a blocked disk comes last, because it would hand the leadership back.
 void HandOver(const Shared& shared, Group& group) {
   const NodeId self = group.core.leader();
   const raft::Progress* heir = nullptr;
@@ -31,8 +32,6 @@ void HandOver(const Shared& shared, Group& group) {
   // Refused while one is under way.
   if (heir != nullptr) (void)group.core.TransferLeadership(heir->node());
 }
-
-}  // namespace
 
 bool MeetsDamage(const Error& error, const raft::Configuration& members, NodeId self) {
   return !state::DamagedKey(error).empty() && members.voters() > 0 && !IsLastCopy(members, self);

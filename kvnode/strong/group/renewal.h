@@ -23,6 +23,10 @@ inline bool IsLastCopy(const raft::Configuration& members, NodeId self) {
 // Whether it is a damaged record that others have, too.
 bool MeetsDamage(const Error& error, const raft::Configuration& members, NodeId self);
 
+// Transfers the leadership to the next up-to-date voter by node id. If several replicas cannot
+// serve, each thus has its turn until one that can is the leader.
+void HandOver(const Shared& shared, Group& group);
+
 // A damaged record of the group was met here; once until the state is renewed.
 void Distrust(Shared& shared, Group& group, const Error& error);
 

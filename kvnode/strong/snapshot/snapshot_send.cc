@@ -44,6 +44,18 @@ Status SnapshotSender::Begin(const Key& key) {
   return {};
 }
 
+// The store and the log may still have space of their own, so DiskWatch need not step down.
+void SnapshotSender::NoteFullSpool(Group& group) {
+  spool_rest_until_ns_ = shared_.Now() + kSpoolRestNanos;
+  const auto may_have_space = [&](const raft::Progress& member) {
+    return member.node() != shared_.host.self && group.core.Serves(member) &&
+           !shared_.IsBlocked(member.node());
+  };
+  if (!group.Leads() || std::ranges::none_of(group.core.progress(), may_have_space)) return;
+  HandOver(shared_, group);
+  shared_.Touch(group);
+}
+
 template <typename T, typename Work, typename Done>
 void SnapshotSender::OnCopy(const Key& key, Work work, Done done) {
   Transfer& transfer = transfers_.at(key);
@@ -57,6 +69,7 @@ void SnapshotSender::OnCopy(const Key& key, Work work, Done done) {
     if (*result) return done(at->second, std::move(**result));
     LogWarn("strong", "aborted sending a snapshot of group {:#x}: {}", key.first.value(),
             result->error().message);
+    if (result->error().code == ErrorCode::kNoSpace) NoteFullSpool(*shared_.Find(key.first));
     Distrust(shared_, *shared_.Find(key.first), result->error());
     End(key, false);
   };
@@ -98,6 +111,7 @@ void SnapshotSender::Discard(const Transfer& transfer) {
 // A transfer to a peer that is silent or has a blocked disk may never end, so all others go first.
 // Such peers still take turns among themselves: what a full one lacks may be deletions.
 std::optional<SnapshotSender::Key> SnapshotSender::TakeNext() {
+  if (shared_.Now() < spool_rest_until_ns_) return std::nullopt;
   const auto is_blocked = [this](const Key& key) {
     return shared_.IsBlocked(key.second) || silent_.contains(key.second);
   };

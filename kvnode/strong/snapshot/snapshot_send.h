@@ -40,6 +40,7 @@ class SnapshotSender {
   static constexpr uint32_t kResendTicks = 5;
   static constexpr uint32_t kGiveUpTicks = 300;         // without any answer
   static constexpr int64_t kRestNanos = 5'000'000'000;  // after one to a blocked disk has failed
+  static constexpr int64_t kSpoolRestNanos = 1'000'000'000;  // after the spool had no space
 
   using Key = std::pair<GroupId, NodeId>;
   struct Transfer {
@@ -61,6 +62,8 @@ class SnapshotSender {
   // Out of the queue, with a place for it.
   std::optional<Key> TakeNext();
   Status Begin(const Key& key);
+  // Pauses new transfers, and lets another voter send this group's snapshot.
+  void NoteFullSpool(Group& group);
   // `work(SnapshotCopy&) -> Result<T>` beside the loop; then, if the transfer is still there,
   // `done(Transfer&, T)`, or it is given up.
   template <typename T, typename Work, typename Done>
@@ -81,6 +84,7 @@ class SnapshotSender {
   std::set<NodeId> silent_;  // from a transfer that timed out until the peer's next reply or Drop
   uint64_t number_ = 0;
   int64_t rest_until_ns_ = 0;
+  int64_t spool_rest_until_ns_ = INT64_MIN;
 };
 
 }  // namespace metaring::strong
