@@ -82,10 +82,11 @@ bool NamesTruncation(std::string_view line) {
   return OwnCallOf(line) == SYS_ftruncate;
 }
 
+// io_uring truncates only in its workers (io_ftruncate_prep in io_uring/truncate.c).
 bool NamesWriting(std::string_view line) {
-  constexpr auto kCalls =
-      std::to_array<long>({SYS_write, SYS_pwrite64, SYS_writev, SYS_pwritev, SYS_pwritev2,
-                           SYS_io_submit, SYS_sendfile, SYS_splice, SYS_copy_file_range});
+  constexpr auto kCalls = std::to_array<long>(
+      {SYS_write, SYS_pwrite64, SYS_writev, SYS_pwritev, SYS_pwritev2, SYS_io_submit, SYS_sendfile,
+       SYS_splice, SYS_copy_file_range, SYS_io_uring_enter});
   return std::ranges::contains(kCalls, OwnCallOf(line).value_or(-1));
 }
 

@@ -7,7 +7,8 @@
 // Its SETATTR is the same as that of ftruncate(2). The caller's system call tells them apart. If
 // the caller cannot be inspected, the first truncation after a failed direct write is taken for a
 // rollback, unless its size rules that out. The kernel ignores an error for a rollback, and a
-// program sees it, so a wrong guess is never silent.
+// program sees it, so that wrong guess is never silent. The rollback of such a caller's write that
+// never reached the mount, as with EFAULT, cannot be recognised.
 #ifndef METARING_FUSEFS_VFS_OPERATIONS_WRITE_ROLLBACK_H_
 #define METARING_FUSEFS_VFS_OPERATIONS_WRITE_ROLLBACK_H_
 

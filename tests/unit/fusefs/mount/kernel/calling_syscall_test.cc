@@ -67,13 +67,13 @@ TEST(NamesRename, OnlyTheVariantsOfRenameDo) {
 }
 
 TEST(NamesWriting, TellsWritesFromTruncations) {
-  for (const long number : {SYS_write, SYS_pwritev2, SYS_io_submit}) {
+  for (const long number : {SYS_write, SYS_pwritev2, SYS_io_submit, SYS_io_uring_enter}) {
     EXPECT_TRUE(NamesWriting(Line(number, "0x3")));
     EXPECT_FALSE(NamesTruncation(Line(number, "0x3")));
   }
   EXPECT_TRUE(NamesTruncation(Line(SYS_ftruncate, "0x3")));
   EXPECT_FALSE(NamesWriting(Line(SYS_ftruncate, "0x3")));
-  EXPECT_FALSE(NamesWriting(Line(SYS_io_uring_enter, "0x3")));
+  EXPECT_FALSE(NamesWriting(Line(SYS_read, "0x3")));
   EXPECT_FALSE(NamesWriting(""));
 }
 
