@@ -45,15 +45,21 @@ Status SnapshotSender::Begin(const Key& key) {
 }
 
 // The store and the log may still have space of their own, so DiskWatch need not step down.
-void SnapshotSender::NoteFullSpool(Group& group) {
+void SnapshotSender::NoteFullSpool(GroupId failed) {
   spool_rest_until_ns_ = shared_.Now() + kSpoolRestNanos;
-  const auto may_have_space = [&](const raft::Progress& member) {
-    return member.node() != shared_.host.self && group.core.Serves(member) &&
-           !shared_.IsBlocked(member.node());
-  };
-  if (!group.Leads() || std::ranges::none_of(group.core.progress(), may_have_space)) return;
-  HandOver(shared_, group);
-  shared_.Touch(group);
+  std::set<GroupId> groups{failed};
+  for (const Key& key : queue_) groups.insert(key.first);
+  for (const GroupId id : groups) {
+    Group* const group = shared_.Find(id);
+    if (group == nullptr || !group->Leads()) continue;
+    const auto may_have_space = [&](const raft::Progress& member) {
+      return member.node() != shared_.host.self && group->core.Serves(member) &&
+             !shared_.IsBlocked(member.node());
+    };
+    if (std::ranges::none_of(group->core.progress(), may_have_space)) continue;
+    HandOver(shared_, *group);
+    shared_.Touch(*group);
+  }
 }
 
 template <typename T, typename Work, typename Done>
@@ -69,7 +75,7 @@ void SnapshotSender::OnCopy(const Key& key, Work work, Done done) {
     if (*result) return done(at->second, std::move(**result));
     LogWarn("strong", "aborted sending a snapshot of group {:#x}: {}", key.first.value(),
             result->error().message);
-    if (result->error().code == ErrorCode::kNoSpace) NoteFullSpool(*shared_.Find(key.first));
+    if (result->error().code == ErrorCode::kNoSpace) NoteFullSpool(key.first);
     Distrust(shared_, *shared_.Find(key.first), result->error());
     End(key, false);
   };

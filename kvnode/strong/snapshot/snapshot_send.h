@@ -62,8 +62,8 @@ class SnapshotSender {
   // Out of the queue, with a place for it.
   std::optional<Key> TakeNext();
   Status Begin(const Key& key);
-  // Pauses new transfers, and lets another voter send this group's snapshot.
-  void NoteFullSpool(Group& group);
+  // Pauses new transfers, and lets other voters send this snapshot and the queued ones.
+  void NoteFullSpool(GroupId failed);
   // `work(SnapshotCopy&) -> Result<T>` beside the loop; then, if the transfer is still there,
   // `done(Transfer&, T)`, or it is given up.
   template <typename T, typename Work, typename Done>
