@@ -94,7 +94,8 @@ class LockHolders(LossTest):
         self.assert_unlock_ends_the_fence(one, holder)
 
     def test_a_process_whose_descriptors_cannot_be_inspected_is_fenced(self):
-        one = self.confined('one', self.mode, 'setpriv --bounding-set=-sys_ptrace --inh-caps=-sys_ptrace')
+        one = self.confined('one', self.mode,
+                            'setpriv --bounding-set=-sys_ptrace --inh-caps=-sys_ptrace')
         holder = self.lose_lock(one, f'{FORBID_INSPECTION}; {LOCK_IN_A_CHILD}')
         self.assert_fenced(one, holder)
         self.assert_unlock_ends_the_fence(one, holder)

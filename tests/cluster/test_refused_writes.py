@@ -22,7 +22,8 @@ class RefusedWrites(QuotaTest):
         embedded = self.mount(name='embedded')
         (embedded.path / 'top').mkdir()
         embedded.end()
-        run(KVCTL, '-e', embedded.source, 'quota', 'set', 'default', 'top', '--max-bytes', bytes_max)
+        run(KVCTL, '-e', embedded.source, 'quota', 'set', 'default', 'top',
+            '--max-bytes', bytes_max)
         self.limit('top', '--max-bytes', bytes_max)
         roots = self.root, self.buffered, self.mount_with('plain', 'delegation=off').path
         return [root / 'top' for root in (*roots, embedded.start().path)]
