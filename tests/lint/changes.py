@@ -15,7 +15,7 @@ from tree import File
 
 BASELINE = 'c6dd887a'
 # A commit on which tidy_changed.py checked every changed source and found nothing.
-TIDY_BASELINE = 'ce4819ac'
+TIDY_BASELINE = '62ddb157'
 # Python files added after this commit must pass flake8. It does not move with BASELINE.
 FLAKE8_BASELINE = '30762f6'
 
