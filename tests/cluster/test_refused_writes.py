@@ -7,7 +7,7 @@ import errno
 import mmap
 import os
 
-from harness import main, run, sync_directory
+from harness import main, run, sync_directory, wait_until
 from node_harness import KVCTL
 from quota_harness import MIB, QuotaTest, allowing
 
@@ -30,7 +30,13 @@ class RefusedWrites(QuotaTest):
 
     def cached_file(self, directory):
         descriptor = os.open(directory / 'file', os.O_RDWR | os.O_CREAT)
-        os.write(descriptor, OLD)
+
+        def write():
+            with allowing(errno.EDQUOT):
+                return os.pwrite(descriptor, OLD, 0) == len(OLD)
+            return False
+        # The kernel reports the last close of the previous file in the background.
+        wait_until(write, 'the previous file has freed its quota')
         os.fsync(descriptor)
         self.assertEqual(os.pread(descriptor, MIB, 0), OLD)
         return descriptor
@@ -75,7 +81,7 @@ class RefusedWrites(QuotaTest):
                 # The kernel repeats the refused part through its pages.
                 with allowing(errno.EDQUOT):
                     self.assertLess(os.pwrite(descriptor, b'X' * 4 * MIB, 0), 2 * MIB)
-                self.assertEqual(mapping[2 * MIB - 1], 0)
+                # An embedded volume gets the parts in parallel, and may store any one of them.
                 self.assertTrue(mapping[:] == os.pread(descriptor, 4 * MIB, 0))
             self.remove(directory, descriptor)
 

@@ -277,7 +277,7 @@ TEST(Snapshot, IsNotInstalledFromADamagedSpoolFile) {
 
 TEST(Snapshot, ALeaderThatIsTooFullToSendOneHandsOver) {
   Cluster cluster(3, SmallLog());
-  cluster.node(1).spool().SetCapacity(0);
+  cluster.node(1).spool_held = true;  // so that only the full store can make it hand over
   MissMuch(cluster);
   cluster.Run(3'000);
   cluster.node(1).store().full = true;
@@ -285,6 +285,19 @@ TEST(Snapshot, ALeaderThatIsTooFullToSendOneHandsOver) {
   const auto refused = cluster.Put(1, "meanwhile", "x");
   ASSERT_FALSE(refused);
   EXPECT_EQ(refused.error().code, ErrorCode::kUnavailable);
+  cluster.Run(30'000);
+  ASSERT_EQ(cluster.Leader(), 2U);
+  EXPECT_TRUE(cluster.Put(2, "meanwhile", "x"));
+  cluster.Run(1'000);
+  ExpectEqualData(cluster, 2, 3);
+}
+
+TEST(Snapshot, ALeaderWhoseSpoolIsFullHandsOver) {
+  Cluster cluster(3, SmallLog());
+  cluster.node(1).spool().SetCapacity(0);
+  cluster.node(1).spool_held = true;
+  MissMuch(cluster);
+  cluster.node(1).spool_held = false;
   cluster.Run(30'000);
   ASSERT_EQ(cluster.Leader(), 2U);
   EXPECT_TRUE(cluster.Put(2, "meanwhile", "x"));
