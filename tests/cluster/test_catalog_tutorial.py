@@ -10,7 +10,9 @@ from network import enter_own_network
 BUILD = os.environ.get('METARING_BUILD', str(ROOT / 'build/release'))
 TREE = os.environ.get('METARING_CATALOG_TREE', '/usr/include/linux')
 PAGE = 'docs/catalog.md'
+# Another test's `kvctl doctor` can keep the mount busy for a moment (harness.run_unmount).
 BEGIN = '''set -e -o pipefail
+retried() { for _ in {1..100}; do "$@" && return; sleep 0.1; done; false; }
 trap 'kill $(jobs -p) 2>/dev/null || true' EXIT
 '''
 
@@ -27,6 +29,7 @@ class Tutorial(ClusterTest):
         script = ''.join(block for title in re.findall('^## (.*)', text, re.M)
                          for block in commands(title, PAGE))
         for written, used in (('/tmp/', f'{self.directory}/'), ('$PWD/build/release', BUILD),
+                              ('fusefs unmount', 'retried fusefs unmount'),
                               ('TREE=/usr\n', f'TREE={TREE}\n')):
             self.assertIn(written, script)
             script = script.replace(written, used)
